@@ -125,7 +125,7 @@ pub fn linearizable_as<M: CustomModel>(
     let object = CustomObject::new(model, &history.operations);
     // The check reports what is undecided when the time is over.
     let _asked = if model.is_remote() { object.ask_in_batches(&meter) } else { Ok(()) };
-    check(&object, &history.operations, budget, meter)
+    check(&object, None, &history.operations, budget, meter)
 }
 
 /// The first operations of a violated key that show which functions change it. A program of the user may answer each.

@@ -135,6 +135,7 @@ pub use verdicts::decision::Decision;
 #[doc(hidden)]
 pub use verdicts::evidence::Observations;
 pub use verdicts::expect::Expect;
+pub use verdicts::extent::{Extent, ExtentUnit};
 #[doc(hidden)]
 pub use verdicts::reason::{Reason, ReasonParts};
 #[doc(hidden)]

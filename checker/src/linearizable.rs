@@ -18,7 +18,8 @@
 //! A second method for a question that has one must name the measured case that the first cannot decide.
 //!
 //! A violated part is reduced to a few operations that are illegal by themselves (`shrink`), which are then explained
-//! (`explain`, `orders`, `excerpt`). Growing files are checked without their past (`stream`, `frontier`).
+//! (`explain`, `orders`, `excerpt`). Its other wrong results and its lost writes are found by one more pass (`scan`,
+//! `findings`), and counted by their titles (`tally`). Growing files are checked without their past (`stream`, `frontier`).
 //!
 //! Guarantees: `valid` and `violation` are certain, also with operations of unknown outcome; the check stays within its
 //! time and memory; the same history has the same finding. Linearizability of registers is NP-complete (Gibbons and
@@ -29,17 +30,17 @@ use history::{History, Operations, Outcome};
 
 use crate::meter::{ALLOCATION_BYTES, Meter};
 use crate::spec::Spec;
-use crate::text::notes;
+use crate::text::{count, notes};
 use crate::total_queue::{never_removed, unchecked_note};
 use crate::transactions::{self, Isolation};
 use crate::{Budget, CheckError, CheckOutcome, Finding};
 
 pub(crate) use calls::completion;
-use findings::{explain_all, omitted_note, undecided_note};
+use findings::{Classified, classify, undecided_note};
 use numbers::AnyObject;
 use objects::object;
 use partition::{Partition, split};
-use rounds::{PartitionResult, decide};
+use rounds::{LAST_ROUND_BESIDE_VIOLATION, PartitionResult, decide};
 
 mod antichain;
 pub(crate) mod bits;
@@ -60,10 +61,12 @@ mod partition;
 mod pieces;
 mod problem;
 mod rounds;
+mod scan;
 mod search;
 mod shrink;
 pub(crate) mod stream;
 mod successors;
+pub(crate) mod tally;
 mod time_slices;
 mod window;
 pub(crate) mod writers;
@@ -89,7 +92,7 @@ pub fn linearizable(spec: Spec, history: &History, budget: &Budget) -> Result<Fi
         // Linearizability of transactions is strict serializability.
         return transactions::judge(spec, Isolation::StrictSerializable, history, budget);
     };
-    let mut finding = check(&*object, operations, budget, meter)?;
+    let mut finding = check(&*object, Some(spec), operations, budget, meter)?;
 
     let is_collection = matches!(spec, Spec::Queue | Spec::UnorderedQueue | Spec::Stack);
     if is_collection && finding.result.outcome == CheckOutcome::Valid {
@@ -100,26 +103,55 @@ pub fn linearizable(spec: Spec, history: &History, budget: &Budget) -> Result<Fi
     Ok(finding)
 }
 
+/// Whether a history is known to be linearizable, and the peak of the memory in bytes. Nothing is explained.
+pub(crate) fn is_legal(
+    object: &dyn AnyObject,
+    operations: &Operations,
+    budget: &Budget,
+) -> Result<(bool, u64), CheckError> {
+    let mut meter = Meter::start(budget);
+    let partitions = split(&*object.numbered(), operations)?;
+    let results = decide_within(object, operations, &partitions, budget, 1, &mut meter);
+    Ok((results.iter().all(|result| matches!(result, Ok(None))), meter.peak_bytes()))
+}
+
+fn decide_within<'a>(
+    object: &'a dyn AnyObject,
+    operations: &Operations,
+    partitions: &[Partition],
+    budget: &Budget,
+    last_round: u32,
+    meter: &mut Meter,
+) -> Vec<PartitionResult<'a>> {
+    match meter.hold(object.numbered().object_bytes() + held_by(partitions)) {
+        Ok(()) => decide(object, operations, partitions, last_round, &meter.until(budget, SEARCH_PERCENT)),
+        Err(limit) => partitions.iter().map(|_| Err(limit)).collect(),
+    }
+}
+
+/// `spec` is the model of the object, if it is one of those.
 pub(crate) fn check(
     object: &dyn AnyObject,
+    spec: Option<Spec>,
     operations: &Operations,
     budget: &Budget,
     mut meter: Meter,
 ) -> Result<Finding, CheckError> {
-    let numbered = object.numbered();
-    let partitions = split(&*numbered, operations)?;
-    let results = match meter.hold(numbered.object_bytes() + held_by(&partitions)) {
-        Ok(()) => decide(object, operations, &partitions, &meter.until(budget, SEARCH_PERCENT)),
-        Err(limit) => partitions.iter().map(|_| Err(limit)).collect(),
-    };
+    let partitions = split(&*object.numbered(), operations)?;
+    let results =
+        decide_within(object, operations, &partitions, budget, LAST_ROUND_BESIDE_VIOLATION, &mut meter);
 
-    let anomalies = explain_all(operations, &partitions, &results, &meter);
-    let shown = omitted_note(&results);
+    let Classified { anomalies, tally, unfinished } =
+        classify(object, spec, operations, &partitions, &results, &meter);
+    let unclassified = unfinished.map(|(keys, limit)| {
+        format!("{} may have further violations: {}", count(keys, "violated key"), limit.note(budget))
+    });
     let nothing_completed = (0..operations.len()).all(|at| operations.outcome(at) != Outcome::Ok);
     let doubt = undecided_note(operations, &partitions, &results, budget)
         .or_else(|| nothing_completed.then(|| NOTHING_COMPLETED.to_owned()));
 
-    Ok(Finding::new(NAME, operations.len() as u64, anomalies, notes([shown, doubt])).measured_by(&meter))
+    let finding = Finding::new(NAME, operations.len() as u64, anomalies, notes([doubt, unclassified]));
+    Ok(Finding { tally, ..finding }.measured_by(&meter))
 }
 
 /// The memory of the partitions and their results, in bytes.

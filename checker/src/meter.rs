@@ -73,6 +73,13 @@ impl Meter {
         &self.progress
     }
 
+    /// The same meter for further work on parts that were already counted.
+    pub(crate) fn without_progress(&self) -> Self {
+        let mut meter = self.clone();
+        meter.progress = Arc::default();
+        meter
+    }
+
     /// The same meter with less time: `percent` of the whole budget, from the start.
     pub(crate) fn until(&self, budget: &Budget, percent: u32) -> Self {
         let time = budget.time / 100 * percent;

@@ -146,7 +146,7 @@ mod tests {
         let end = progress.snapshot();
         assert_eq!((end.check, end.partitions, end.decided, end.violated), ("linearizable", 30, 30, 7));
         assert_eq!((end.operations, end.examined), (60, 60));
-        assert!(finding.result.note.unwrap().starts_with("7 keys are violated"));
+        assert_eq!(finding.anomalies[0].extent, Some(crate::Extent::of_keys(7, 30)));
     }
 
     #[test]

@@ -8,6 +8,7 @@ pub mod decide;
 pub(crate) mod decision;
 pub(crate) mod evidence;
 pub mod expect;
+pub(crate) mod extent;
 #[doc(hidden)]
 pub mod incident;
 mod lost_append;

@@ -3,6 +3,7 @@
 //! A record has what a reader needs to get from the verdict to its cause. `reports` builds it from the files of a run, and renders
 //! the terminal, the top of the page, JUnit and `failure.md` from it. Its texts are finished: they are shown whole, and never searched.
 
+use checker::Extent;
 use checker::incident::Standing;
 use checker::symptom::Symptom;
 use history::{Nanos, NodeId, Outcome};
@@ -74,6 +75,9 @@ pub struct Failure {
     /// Sentences that say how much is affected.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub extent: String,
+    /// The numbers in them, for a symptom of a history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub share: Option<Extent>,
     #[serde(default)]
     pub commands: Commands,
 }

@@ -3,7 +3,6 @@
 use std::iter::once;
 use std::ops::Range;
 
-use checker::verdict::ViolatedKeys;
 use checker::{Anomaly, CheckOutcome, CheckResult, FaultTally, ReasonParts, RunOutcome, Verdict};
 use formats::crash_test::Sweep;
 use formats::known::first_of_each_kind;
@@ -312,7 +311,7 @@ fn checks(verdict: &Verdict, reason: &ReasonParts, layout: &Layout) -> String {
         let has_news = check.note.is_some() && !reason.checks.contains(&check.name);
         match check.outcome {
             CheckOutcome::Unknown => has_news && verdict.outcome == RunOutcome::Unknown,
-            CheckOutcome::Violation => has_news && ViolatedKeys::of(check).is_none(),
+            CheckOutcome::Violation => has_news,
             CheckOutcome::Valid => false,
         }
     };

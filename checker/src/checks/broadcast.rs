@@ -157,5 +157,6 @@ mod tests {
 
         let finding = broadcast(&rows.history(), &Budget::default()).unwrap();
         assert_eq!(finding.kinds(), "lost, ".repeat(25) + "unexpected");
+        assert!(finding.anomalies[0].extent.is_some_and(|extent| extent.affected > 25), "{finding:?}");
     }
 }

@@ -90,6 +90,9 @@ pub fn etcd(history: &History, budget: &Budget) -> Result<Finding, CheckError> {
     }))
 }
 
+/// Why a lost key can go unseen beside a wrong revision.
+const WITHOUT_ORDER: &str = "the revisions give no order, so the contents of the keys are undecided";
+
 fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection) -> Doubt {
     inspection.room_for::<Item>(requests.iter().map(Request::size).sum())?;
     let Some(oldest) = requests.iter().flat_map(|request| &request.answer).map(Answer::revision_before).min()
@@ -98,14 +101,14 @@ fn judge(requests: Vec<Request<'_>>, inspection: &mut Inspection) -> Doubt {
     };
     check_revisions(&requests, inspection);
     if inspection.has_reported("old-revision") || inspection.has_reported("duplicate-revision") {
-        return Ok(None);
+        return Ok(Some(WITHOUT_ORDER.to_owned()));
     }
     let mut timeline = Timeline::new(requests, inspection.text.operations);
     for conflict in &timeline.conflicts {
         inspection.report("unexpected", conflict.at, |text| proof_of_conflict(text, &timeline, conflict));
     }
     if !timeline.conflicts.is_empty() {
-        return Ok(None);
+        return Ok(Some(WITHOUT_ORDER.to_owned()));
     }
     if oldest <= 1 {
         return report_contradictions(&timeline, Start::Empty, inspection).map(|()| None);

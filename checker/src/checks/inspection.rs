@@ -6,7 +6,7 @@
 
 use std::time::Instant;
 
-use history::{History, NameId, Nanos, ValueId};
+use history::{History, NameId, Nanos, Operations, ValueId};
 use rustc_hash::FxHashSet;
 
 use crate::grouping::Keyed;
@@ -14,9 +14,11 @@ pub(crate) use crate::linearizable::object::Row;
 use crate::meter::{Limit, Meter};
 use crate::monotonicity::{Numbered, nonmonotonic_pairs};
 use crate::ranking::Ranking;
+use crate::symptom::Symptom;
 use crate::text::{Text, capitalized, count, grouped};
 use crate::verdict::LOSSES;
-use crate::{Affected, Anomaly, Budget, CheckError, CheckOutcome, Finding, Observation};
+use crate::verdicts::extent::add_up;
+use crate::{Affected, Anomaly, Budget, CheckError, CheckOutcome, Extent, Finding, Observation};
 
 /// The maximum number of listed operations for further cases of an anomaly.
 const MAX_NAMED: usize = 20;
@@ -39,7 +41,7 @@ pub(crate) fn inspect(
     inspection.finish(doubt)
 }
 
-/// After so many anomalies, further keys only add those of new kinds.
+/// After so many anomalies, further keys only add those of new symptoms.
 const MAX_ANOMALIES: usize = 25;
 
 /// Applies a check of a single object to each key on its own. If an operation has no key it concerns all of them, and so
@@ -58,6 +60,7 @@ pub(super) fn each_key(
     keys.enumerate().for_each(|(at, key)| positions.entry(key).push(at));
     let mut anomalies: Vec<Anomaly> = Vec::new();
     let mut results = Vec::new();
+    let mut unchecked = None;
     for (key, positions) in positions.into_entries() {
         let key = operations.names().get(key).unwrap_or_default();
         let part = History {
@@ -66,12 +69,19 @@ pub(super) fn each_key(
         };
         let is_full = anomalies.len() >= MAX_ANOMALIES;
         let time = budget.time.saturating_sub(start.elapsed());
+        if is_full && time.is_zero() {
+            unchecked = Some(format!("key {key} and later ones: {}", Limit::Time.note(budget)));
+            break;
+        }
+
         let mut finding = match check(&part, &Budget { time, ..budget.clone() }) {
             // The violation is proven, whatever the remaining keys contain.
-            Err(_) if is_full => continue,
+            Err(error) if is_full => {
+                unchecked.get_or_insert_with(|| format!("key {key}: {error}"));
+                continue;
+            }
             checked => checked?,
         };
-        finding.anomalies.retain(|found| !is_full || anomalies.iter().all(|kept| kept.kind != found.kind));
 
         finding.result.note = finding.result.note.map(|note| format!("key {key}: {note}"));
         anomalies.extend(finding.anomalies.into_iter().map(|found| Anomaly {
@@ -80,14 +90,15 @@ pub(super) fn each_key(
             ..found
         }));
         results.push(finding.result);
-        if is_full && time.is_zero() {
-            break;
-        }
     }
-    let doubt = results
-        .iter()
-        .find(|result| result.outcome == CheckOutcome::Unknown)
-        .and_then(|result| result.note.clone());
+
+    add_up(&mut anomalies, operations);
+    let mut symptoms = FxHashSet::default();
+    let is_kept = |(at, one): &(usize, Anomaly)| symptoms.insert(Symptom::of(one)) || *at < MAX_ANOMALIES;
+    let anomalies = anomalies.into_iter().enumerate().filter(is_kept).map(|(_, one)| one).collect();
+
+    let open = results.iter().find(|result| result.outcome == CheckOutcome::Unknown || result.is_partial);
+    let doubt = open.and_then(|result| result.note.clone()).or(unchecked);
     let examined = results.iter().map(|result| result.examined).sum();
     let mut finding = Finding::new(&results[0].name, examined, anomalies, doubt);
     finding.result.duration_ms = start.elapsed().as_millis() as u64;
@@ -198,6 +209,8 @@ struct Case {
     many: &'static str,
     /// When each lost write was known to have taken effect.
     times: Vec<Nanos>,
+    /// The operations that show it, by their indices.
+    shown_by: FxHashSet<u64>,
 }
 
 impl<'a> Inspection<'a> {
@@ -220,7 +233,8 @@ impl<'a> Inspection<'a> {
 
     /// Adds an anomaly that has more than a textual proof.
     pub(crate) fn add(&mut self, anomaly: Anomaly) {
-        self.cases.push(Case { anomaly, more: 0, named: Vec::new(), many: "", times: Vec::new() });
+        let shown_by = anomaly.operations.iter().copied().collect();
+        self.cases.push(Case { anomaly, more: 0, named: Vec::new(), many: "", times: Vec::new(), shown_by });
     }
 
     /// Reports an anomaly that the operation at `shown_by` shows. `proof` is called only for the first anomaly
@@ -253,18 +267,27 @@ impl<'a> Inspection<'a> {
     /// Not generic, because there are many callers.
     fn report_case(&mut self, kind: &str, shown_by: usize, proof: &dyn Fn(Text) -> Proof) {
         let time = LOSSES.contains(&kind).then(|| self.text.end(shown_by));
+        let index = self.text.operations.index(shown_by);
         if let Some(case) = self.cases.iter_mut().find(|case| case.anomaly.kind == kind) {
             case.more += 1;
+            case.shown_by.insert(index);
             case.times.extend(time);
             if case.named.len() < MAX_NAMED {
-                case.named.push(format!("#{}", self.text.operations.index(shown_by)));
+                case.named.push(format!("#{index}"));
             }
             return;
         }
         let proof = Proof::of(self.text, proof);
         let (many, times) = (proof.many, time.into_iter().collect());
         let anomaly = proof.anomaly(self.text, kind);
-        self.cases.push(Case { anomaly, more: 0, named: Vec::new(), many, times });
+        self.cases.push(Case {
+            anomaly,
+            more: 0,
+            named: Vec::new(),
+            many,
+            times,
+            shown_by: FxHashSet::from_iter([index]),
+        });
     }
 
     /// The finding. Without an anomaly, a remaining doubt makes the outcome `unknown`.
@@ -278,7 +301,7 @@ impl<'a> Inspection<'a> {
             Ok(Some(lacking)) if self.cases.is_empty() && !self.is_ambiguous => (0, Some(lacking)),
             Ok(doubt) => (examined, doubt),
         };
-        let anomalies = self.cases.into_iter().map(Case::anomaly).collect();
+        let anomalies = self.cases.into_iter().map(|case| case.anomaly(self.text.operations)).collect();
         Finding::new(self.name, examined as u64, anomalies, doubt)
             .measured_by(&self.meter)
             .with_remark(self.remark)
@@ -286,7 +309,11 @@ impl<'a> Inspection<'a> {
 }
 
 impl Case {
-    fn anomaly(mut self) -> Anomaly {
+    fn anomaly(mut self, operations: &Operations) -> Anomaly {
+        self.anomaly.extent = Some(match self.times.len() {
+            0 => Extent::of_operations(self.shown_by.len(), operations),
+            lost => Extent::of_writes(lost, operations),
+        });
         self.anomaly.affected = (!self.times.is_empty()).then(|| Affected::at(self.times));
         if self.more > 0 && !self.many.is_empty() {
             self.anomaly.explanation += &format!(" {} {} in all.", grouped(self.more as u64 + 1), self.many);

@@ -13,12 +13,12 @@
 //! * `no-members`: a list without members;
 //! * `not-converged`: the final reads differ.
 //!
-//! The reasons for changes of members are not checked. Terms are compared only for nodes that kept their data:
+//! The reasons for changes of members are not checked. Terms are compared only while a node keeps its data:
 //! a node that lost it, or was added as another member, has no term ([`membership_under`] finds these nodes in
 //! the events of the run). [`raft_trace`](crate::raft_trace) checks elections, from the nodes' own traces. The
 //! conditions on members follow Jepsen's test of d-engine.
 
-use history::{FaultPhase, History, NameId, RunEvent, ValueId};
+use history::{FaultPhase, History, NameId, Nanos, RunEvent, ValueId};
 use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::{Inspection, Proof, Row, doubt_if, inspect};
@@ -72,14 +72,15 @@ pub fn membership_under(
 /// A term with its leader, or a revision with its list of members.
 type Report = (Numbered, ValueId);
 
-/// Whether a node lost data, or was added as another member.
-fn has_lost_data(node: &str, events: &[RunEvent]) -> bool {
+/// When a node may first have lost data, or was added as another member.
+fn loss_of_data(node: &str, events: &[RunEvent]) -> Option<Nanos> {
     const KINDS: [&str; 5] = ["membership", "wipe", "scenario", "damage", "bit-flip"];
-    fault_events(events).any(|FaultEvent { kind, phase, nodes, .. }| {
+    let losses = fault_events(events).filter(|&FaultEvent { kind, phase, nodes, .. }| {
         let deletes = KINDS.contains(&kind.split(':').next().unwrap_or_default())
             && !internal::situations::keeps_members(kind);
         deletes && phase != FaultPhase::Skipped && nodes.iter().any(|other| other.0 == node)
-    })
+    });
+    losses.map(|fault| fault.time).min()
 }
 
 /// Returns the number of terms with a leader.
@@ -96,9 +97,11 @@ fn judge_leaders(leaders: &[Report], events: &[RunEvent], inspection: &mut Inspe
     let (operations, mut by_node) = (inspection.text.operations, Keyed::<NameId, Vec<Numbered>>::new());
     leaders.iter().for_each(|(term, _)| by_node.entry(operations.node(term.at)).push(*term));
     for (node, mut terms) in by_node.sorted() {
-        if operations.names().get(node).is_some_and(|node| !has_lost_data(node, events)) {
-            inspection.check_growth("term-went-back", NameId::NONE, "terms of a node", &mut terms);
+        let Some(node) = operations.names().get(node) else { continue };
+        if let Some(loss) = loss_of_data(node, events) {
+            terms.retain(|term| inspection.text.end(term.at) < loss);
         }
+        inspection.check_growth("term-went-back", NameId::NONE, "terms of a node", &mut terms);
     }
     terms
 }
@@ -154,6 +157,17 @@ mod tests {
     use super::*;
     use crate::CheckOutcome;
     use crate::rows::{Rows, fault};
+
+    #[test]
+    fn later_wipe_does_not_explain_a_term_that_went_back() {
+        let mut rows = Rows::default();
+        for (time, term) in [(1, 3), (5, 2)] {
+            rows.push(3, ("leader", Value::Null), (Outcome::Ok, json!([term, null])), (time, time + 1));
+        }
+        let wipe = fault(Nanos(9), (0, "wipe"), FaultPhase::Injected, (1, Some(true)));
+        let finding = membership_under(&[wipe], &rows.history(), &Budget::default()).unwrap();
+        assert_eq!(finding.kinds(), "term-went-back");
+    }
 
     #[test]
     fn node_that_came_back_as_another_member_need_not_know_its_term() {

@@ -24,6 +24,7 @@ use std::time::Duration;
 use history::{History, Operation, Operations, Outcome};
 
 use crate::linearizable::objects::permits::{Clients, PermitsObject};
+use crate::linearizable::tally::Tally;
 use crate::model::Permits;
 use crate::{Budget, CheckError, CheckOutcome, CheckResult, Finding};
 
@@ -117,8 +118,13 @@ const UNNAMED: &str = "it is a violation only if every process is a client of it
 const UNNUMBERED: &str = "the number of permits is missing; name it, as in `--model semaphore:2`";
 
 fn undecided(finding: &Finding, note: String) -> Finding {
-    let result = CheckResult { outcome: CheckOutcome::Unknown, note: Some(note), ..finding.result.clone() };
-    Finding { result, anomalies: Vec::new() }
+    let result = CheckResult {
+        outcome: CheckOutcome::Unknown,
+        is_partial: false,
+        note: Some(note),
+        ..finding.result.clone()
+    };
+    Finding { result, anomalies: Vec::new(), tally: Tally::default() }
 }
 
 fn refusals_as_failures(history: &History) -> Operations {

@@ -32,6 +32,7 @@ use self::order::anomaly_of_order;
 use crate::checks::inspection::Row;
 use crate::grouping::Keyed;
 use crate::meter::{Limit, Meter};
+use crate::verdicts::extent::add_up;
 use crate::{Anomaly, Budget, CheckError, Finding};
 
 const NAME: &str = "set-full";
@@ -64,9 +65,13 @@ pub fn set_full(history: &History, budget: &Budget) -> Result<Finding, CheckErro
         }
     }
 
-    let note = stopped.map(|limit| limit.note(budget));
+    add_up(&mut anomalies, operations);
+
+    let lacking = doubt(operations, &sets);
+    let unread = lacking.clone().filter(|_| !anomalies.is_empty());
+    let note = stopped.map(|limit| limit.note(budget)).or(unread);
     let finding = Finding::new(NAME, operations.len() as u64, anomalies, note).measured_by(&meter);
-    Ok(finding.unless_lacking(doubt(operations, &sets)))
+    Ok(finding.unless_lacking(lacking))
 }
 
 /// The anomalies of one set, the most severe first.

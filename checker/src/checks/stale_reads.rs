@@ -6,6 +6,7 @@
 //!
 //! * `stale`: the value had been overwritten for longer than the bound when the read was invoked. Another write
 //!   certainly came after the one that was read, and had certainly taken effect by then;
+//! * `lost`: all final reads of a key are stale;
 //! * `unexpected`: a value was read that was never written.
 //!
 //! A write has taken effect when it is acknowledged, or when its value was read; this includes writes of
@@ -20,6 +21,7 @@ use rustc_hash::FxHashMap;
 
 use crate::checks::inspection::{Doubt, Inspection, Proof, Row, doubt_if, inspect};
 use crate::checks::writer_index::{PerValue, WriterIndex};
+use crate::grouping::Keyed;
 use crate::text::{Text, duration};
 use crate::{Budget, CheckError, Finding};
 
@@ -78,6 +80,7 @@ impl Registers {
         let histories = self.by_key();
         inspection.meter.check_time()?;
         let operations = inspection.text.operations;
+        let mut stale = FxHashMap::default();
         for at in self.reads.iter().copied() {
             let (key, value) = (operations.key(at), operations.output(at));
             let written = self.writes.get(&(key, value)).copied();
@@ -90,6 +93,19 @@ impl Registers {
                 && written.is_none_or(|written| written.done < newest.begin)
             {
                 inspection.report("stale", at, |text| proof(text, at, written, newest).of_key(key));
+                stale.insert(at, (written, newest));
+            }
+        }
+
+        let mut finals = Keyed::<NameId, Vec<usize>>::new();
+        for at in self.reads.iter().copied().filter(|at| operations.is_final(*at)) {
+            finals.entry(operations.key(at)).push(at);
+        }
+        for (key, reads) in finals.into_entries() {
+            if reads.iter().all(|at| stale.contains_key(at)) {
+                let (written, newest) = stale[&reads[0]];
+                inspection
+                    .report("lost", newest.at, |text| proof(text, reads[0], written, newest).of_key(key));
             }
         }
         doubt_if(self.reads.is_empty(), "no read completed")
@@ -201,6 +217,16 @@ mod tests {
             let finding = judge(&register(&draws, BOUND - SLACK));
             prop_assert_ne!(finding.result.outcome, CheckOutcome::Violation, "{:?}", finding);
         }
+    }
+
+    #[test]
+    fn loss_is_reported_beside_stale_reads() {
+        let draws: Vec<Draw> = (0..200).map(|step| (step, 0, 0, 0)).collect();
+        let mut rows = register(&draws, BOUND + 4 * 30);
+        assert_eq!(judge(&rows).kinds(), "stale");
+
+        rows.last().is_final = true;
+        assert_eq!(judge(&rows).kinds(), "stale, lost");
     }
 
     #[test]

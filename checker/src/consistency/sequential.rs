@@ -20,15 +20,17 @@
 //! and Korach, *Testing Shared Memories*), so some histories end as `unknown`; the note names the limit.
 
 use history::{History, NameId, Operations, Outcome, Process};
+use rustc_hash::FxHashSet;
 
 use crate::grouping::Keyed;
 use crate::linearizable::NOTHING_COMPLETED;
-use crate::linearizable::numbers::{Numbered, NumberedCall, State, Transitions};
+use crate::linearizable::numbers::{AnyObject, Numbered, NumberedCall, State, Transitions};
 use crate::linearizable::objects::object;
 use crate::meter::{Limit, Meter};
 use crate::model::Effect;
 use crate::transactions::{self, Isolation};
-use crate::{Anomaly, Budget, CheckError, CheckOutcome, Finding, Spec, linearizable};
+use crate::verdict::title;
+use crate::{Anomaly, Budget, CheckError, Extent, Finding, Spec, linearizable};
 
 use access::Accesses;
 use saturation::Saturation;
@@ -64,24 +66,26 @@ pub fn sequential(spec: Spec, history: &History, budget: &Budget) -> Result<Find
         // Sequential consistency of transactions has another name.
         return transactions::judge(spec, Isolation::StrongSessionSerializable, history, budget);
     };
-    let object = object.numbered();
     let finding = |anomalies, doubt| Finding::new(NAME, operations.len() as u64, anomalies, doubt);
     let is_empty = (0..operations.len()).all(|at| operations.outcome(at) != Outcome::Ok);
-    if !is_empty && is_linearizable(spec, history, budget, &meter)? {
+    if !is_empty && is_linearizable(&*object, history, budget, &meter)? {
         return Ok(finding(Vec::new(), None).measured_by(&meter));
     }
-    let problem = Problem::read(&*object, operations)?;
-    let finding = match (!is_empty).then(|| judge(spec, &problem, budget, &mut meter)) {
+    let object = object.numbered();
+    let mut problem = Problem::read(&*object, operations)?;
+    let mut anomalies = Vec::new();
+    let finding = match (!is_empty).then(|| judge_all(spec, &mut problem, budget, &mut meter, &mut anomalies))
+    {
         None => finding(Vec::new(), Some(NOTHING_COMPLETED.to_owned())),
-        Some(Ok(anomaly)) => {
-            meter.progress().settle(operations.len(), anomaly.is_some());
-            finding(Vec::from_iter(anomaly), None)
+        Some(Ok(doubt)) => {
+            meter.progress().settle(operations.len(), !anomalies.is_empty());
+            finding(anomalies, doubt)
         }
         Some(Err(limit)) => {
             let order =
                 format!("the order of {} operations of {} processes", problem.len(), problem.sessions.len());
             let advice = if matches!(spec, Spec::Register | Spec::Kv) { ADVICE } else { "" };
-            finding(Vec::new(), Some(format!("{order} is undecided: {}{advice}", limit.note(budget))))
+            finding(anomalies, Some(format!("{order} is undecided: {}{advice}", limit.note(budget))))
         }
     };
     Ok(finding.measured_by(&meter))
@@ -90,31 +94,91 @@ pub fn sequential(spec: Spec, history: &History, budget: &Budget) -> Result<Find
 /// Whether the history is linearizable in an order that keeps the order of every process. That check treats
 /// equal timestamps as concurrent, also within a process, so it does not apply to processes with equal
 /// timestamps.
-fn is_linearizable(spec: Spec, history: &History, all: &Budget, meter: &Meter) -> Result<bool, CheckError> {
+fn is_linearizable(
+    object: &dyn AnyObject,
+    history: &History,
+    all: &Budget,
+    meter: &Meter,
+) -> Result<bool, CheckError> {
     if has_ties(&history.operations) || meter.check_time().is_err() {
         return Ok(false);
     }
     let budget = Budget { time: all.time / 100 * SHORTCUT_PERCENT, ..all.clone() };
-    let found = linearizable(spec, history, &budget)?.result;
+    let (is_legal, peak_bytes) = linearizable::is_legal(object, &history.operations, &budget)?;
     // Count the memory of the other check, which is already released, in the peak.
-    drop(meter.holding(found.peak_memory_bytes));
-    Ok(found.outcome == CheckOutcome::Valid)
+    drop(meter.holding(peak_bytes));
+    Ok(is_legal)
 }
 
-/// Returns an anomaly if there is one.
-fn judge(spec: Spec, problem: &Problem, all: &Budget, meter: &mut Meter) -> Result<Option<Anomaly>, Limit> {
+/// Adds an anomaly for each title. Returns what stays undecided beside them.
+fn judge_all(
+    spec: Spec,
+    problem: &mut Problem,
+    all: &Budget,
+    meter: &mut Meter,
+    anomalies: &mut Vec<Anomaly>,
+) -> Result<Option<String>, Limit> {
     meter.check_time()?;
     meter.hold(problem.bytes())?;
     // All keys together count as one part.
     meter.progress().begin(NAME, 1, problem.operations.len());
-    let accesses = Accesses::read(problem, spec);
+
+    let mut accesses = Accesses::read(problem, spec);
+    anomalies.extend(accesses.reads_of_unwritten_values(problem.operations));
+    if anomalies.iter().any(|anomaly| anomaly.title == title(explain::KIND)) {
+        return Ok(None);
+    }
+
+    // Aborted reads have a title of their own, so the other operations still need an order.
+    if !anomalies.is_empty() {
+        let aborted = FxHashSet::from_iter(accesses.never_written.iter().map(|(at, _)| *at));
+        let is_aborted = |item: &Item| aborted.contains(&(item.call.position as usize));
+        if problem.items().any(|(_, item)| is_aborted(item) && !item.is_pure) {
+            return Ok(Some(
+                "a compare-and-set matched an aborted value, so the order is undecided".to_owned(),
+            ));
+        }
+        problem.sessions.iter_mut().for_each(|items| items.retain(|item| !is_aborted(item)));
+        problem.sessions.retain(|items| !items.is_empty());
+        accesses = Accesses::read(problem, spec);
+    }
+
+    if let Some(anomaly) = judge(spec, problem, accesses, all, meter)? {
+        anomalies.push(Anomaly { extent: Some(extent(problem, &anomaly, meter)), ..anomaly });
+    }
+    Ok(None)
+}
+
+/// The keys of a proof, and those that have no order by themselves.
+fn extent(problem: &Problem, anomaly: &Anomaly, meter: &mut Meter) -> Extent {
+    let operations = problem.operations;
+    let proof = anomaly.operations.iter().filter_map(|index| operations.position_of(*index));
+    let mut keys = FxHashSet::from_iter(proof.map(|at| operations.key(at)));
+
+    for (key, places) in problem.places_by_key().iter().enumerate() {
+        if keys.contains(&problem.keys[key]) || meter.check_time().is_err() {
+            continue;
+        }
+        problem.object.forget_states(0);
+        if let Ok(Some(_)) = search(&problem.of_key(key, places), None, KEY_STEPS, meter) {
+            keys.insert(problem.keys[key]);
+        }
+    }
+    Extent::of_keys(keys.len(), problem.keys.len())
+}
+
+/// Returns an anomaly if the operations have no order.
+fn judge(
+    spec: Spec,
+    problem: &Problem,
+    accesses: Accesses,
+    all: &Budget,
+    meter: &mut Meter,
+) -> Result<Option<Anomaly>, Limit> {
     if let Some(relations) = (spec == Spec::Set).then(|| growing::relations(problem)).flatten() {
         // The results require no more than these relations.
         let order = Saturation::new(problem, &accesses, &relations, meter)?;
         return Ok(explain::cycle(problem, &order, meter));
-    }
-    if let Some(anomaly) = accesses.read_of_unwritten_value(problem.operations) {
-        return Ok(Some(anomaly));
     }
     if demand::exists(problem, &accesses, meter) == Ok(true) {
         return Ok(None);

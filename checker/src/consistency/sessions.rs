@@ -34,12 +34,13 @@
 //! write it does not show.
 
 use history::{History, ValueId};
+use rustc_hash::FxHashSet;
 use strum::VariantArray;
 
 use crate::checks::inspection::Proof;
 use crate::meter::Meter;
 use crate::text::{Text, capitalized, count, joined, notes};
-use crate::{Anomaly, Budget, CheckError, CheckOutcome, Finding, Spec, sequential};
+use crate::{Anomaly, Budget, CheckError, CheckOutcome, Extent, Finding, Spec, sequential};
 
 use order::{Claim, Cycle, Order, Source};
 use trace::{NONE, Trace, WriteId, is_versioned};
@@ -149,9 +150,10 @@ pub(crate) fn claimed_guarantees(
     let rest = Budget { time: budget.time / 100 * IMPLIED_PERCENT, progress: None, ..budget.clone() };
     if findings.iter().any(is_open) && sequential(spec, history, &rest)?.result.outcome == CheckOutcome::Valid
     {
-        for Finding { result, anomalies } in &mut findings {
+        for Finding { result, anomalies, .. } in &mut findings {
             result.note = (!anomalies.is_empty()).then(|| AGAINST_TIME.to_owned());
             result.outcome = CheckOutcome::Valid;
+            result.is_partial = false;
             anomalies.clear();
         }
     }
@@ -180,18 +182,26 @@ fn examine(history: &History, trace: &Trace, guarantee: Guarantee, budget: &Budg
             let cycles = order.cycles();
             meter.progress().settle(operations.len(), !cycles.is_empty());
             let explainer = Explainer { text: Text::about(operations), trace, guarantee, order: &order };
-            let anomalies = cycles.iter().take(MAX_ANOMALIES).map(|cycle| explainer.anomaly(cycle));
-            (anomalies.collect(), remarks(trace, guarantee, &order, cycles.len()))
+
+            // All cycles of a guarantee have the same kind and title, so those that are not shown only add to the extent.
+            let keys =
+                FxHashSet::from_iter(cycles.iter().map(|cycle| trace.writes[cycle.writes[0] as usize].key));
+            let extent = Some(match trace.keys.len() {
+                1 => Extent::of_writes(cycles.iter().map(|cycle| cycle.writes.len() - 1).sum(), operations),
+                all => Extent::of_keys(keys.len(), all),
+            });
+            let shown = cycles.iter().take(MAX_ANOMALIES);
+            let anomalies = shown.map(|cycle| Anomaly { extent, ..explainer.anomaly(cycle) });
+            (anomalies.collect(), remarks(trace, guarantee, &order))
         }
         Err(limit) => (Vec::new(), Some(limit.note(budget))),
     };
     Finding::new(guarantee.name(), examined, anomalies, note).measured_by(&meter)
 }
 
-fn remarks(trace: &Trace, guarantee: Guarantee, order: &Order, cycles: usize) -> Option<String> {
+fn remarks(trace: &Trace, guarantee: Guarantee, order: &Order) -> Option<String> {
     let unattributed = format!("{} returned a value", count(trace.unattributed, "read"));
     notes([
-        (cycles > MAX_ANOMALIES).then(|| format!("{cycles} violations, {MAX_ANOMALIES} of them are shown")),
         (order.claims.examined == 0).then(|| format!("{}, so there is nothing to check", guarantee.needs())),
         (trace.unattributed > 0)
             .then(|| unattributed + " that was written several times or never: not checked"),

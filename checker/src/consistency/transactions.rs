@@ -37,6 +37,7 @@ mod explain;
 mod isolation;
 mod lists;
 mod log;
+mod losses;
 mod order;
 mod phenomenon;
 mod registers;

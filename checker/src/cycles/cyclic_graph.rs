@@ -6,7 +6,8 @@ use std::hash::Hash;
 use std::iter::{Rev, successors};
 use std::vec::IntoIter;
 
-use rustc_hash::FxHashMap;
+use internal::lists::Order;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::components::{BYTES_PER_NODE, components};
 use super::graph::{Arrow, Dependencies, Dependency, bits};
@@ -151,8 +152,35 @@ fn path<N: Copy + Eq + Hash, E: Copy>(by: &FxHashMap<N, (N, E)>, from: N, to: N)
 /// A short cycle, if there is one: the shortest one through some transactions of the smallest component.
 pub(crate) fn short_cycle(view: &View, poller: &mut Poller) -> Result<Option<Vec<Step>>, Limit> {
     let components = components(view.states(), |state| view.arrows(state).map(|(_, head)| head), poller)?;
-    let Some(smallest) = components.iter().min_by_key(|component| component.len()) else { return Ok(None) };
-    let mut members = smallest.to_vec();
+    let smallest = components.iter().min_by_key(|component| component.len());
+    smallest.map(|component| cycle_in(view, component, poller)).transpose()
+}
+
+/// Calls `found` for every component of the graph without the `excluded` transactions, the smallest first, with a short cycle and with
+/// its transactions. Those are excluded afterwards.
+pub(crate) fn short_cycles(
+    view: &View,
+    excluded: &mut FxHashSet<u32>,
+    poller: &mut Poller,
+    found: &mut dyn FnMut(Vec<Step>, &[u32]),
+) -> Result<(), Limit> {
+    let heads =
+        |state| view.arrows(state).map(|(_, head)| head).filter(|head| !excluded.contains(&view.name(*head)));
+    let components = components(view.states(), heads, poller)?;
+    let mut components = Vec::from_iter(components.iter());
+    components.order_by_key(|component| component.len());
+
+    for component in components {
+        let states = component.iter().filter(|state| view.is_transaction(**state));
+        let transactions = Vec::from_iter(states.map(|state| view.name(*state)));
+        found(cycle_in(view, component, poller)?, &transactions);
+        excluded.extend(transactions);
+    }
+    Ok(())
+}
+
+fn cycle_in(view: &View, component: &[u32], poller: &mut Poller) -> Result<Vec<Step>, Limit> {
+    let mut members = component.to_vec();
     members.sort_unstable();
     let roots: Vec<u32> = members.iter().copied().filter(|state| view.is_transaction(*state)).collect();
     let mut search = Search { view, members: &members, seen: FxHashMap::default(), visited: 0 };
@@ -166,7 +194,7 @@ pub(crate) fn short_cycle(view: &View, poller: &mut Poller) -> Result<Option<Vec
             best = Some(steps.map(|(state, why)| (view.name(state), why)).collect());
         }
     }
-    Ok(Some(best.expect("invariant: a component has a cycle through each of its transactions")))
+    Ok(best.expect("invariant: a component has a cycle through each of its transactions"))
 }
 
 struct Search<'a> {

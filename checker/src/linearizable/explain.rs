@@ -6,7 +6,7 @@ use rustc_hash::FxHashSet;
 
 use super::calls::by_start;
 use super::excerpt::Excerpt;
-use super::loss::is_lost;
+use super::loss::{is_final_state, is_lost};
 use super::noun::Noun;
 use super::numbers::{Numbered, NumberedCall};
 use super::object::{Contrast, function};
@@ -17,6 +17,7 @@ use super::writers::{abortion, contains, is_aborted, writes};
 use crate::Anomaly;
 use crate::model::Effect;
 use crate::text::{Precision, capitalized, count, grouped, noun, show_value, who};
+use crate::verdict::LOST_WRITE;
 
 /// The kind of the anomalies.
 pub(super) const KIND: &str = "nonlinearizable";
@@ -28,23 +29,38 @@ const MAX_LISTED: usize = 24;
 /// The maximum number of possible states that a sentence lists. A counter has bounds instead.
 const MAX_STATES: usize = 4;
 
+/// What an explanation looks at. The title is the same.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Wording {
+    OfKey,
+    /// It also names the other key that a value belongs to. That takes too long to do it for every key.
+    OfHistory,
+}
+
 pub(super) fn explain(
     object: &dyn Numbered,
     operations: &Operations,
     partition: &Partition,
     core: &Core,
     excerpt: Option<&Excerpt>,
+    wording: Wording,
 ) -> Anomaly {
     let around = surroundings(object, &core.calls, &core.starts, core.failing);
     let mut contrast = object.contrast(core, &around.states);
     contrast.instead =
         contrast.instead.filter(|_| contrast.range.is_some() || around.states.len() <= MAX_STATES);
     let (failing, seen) = (&core.calls[core.failing], contrast.seen.take());
-    let whole = Explanation { object, operations, partition, core, failing, seen };
-    match excerpt.filter(|excerpt| excerpt.core.calls.len() <= MAX_LISTED) {
+    let whole = Explanation { object, operations, partition, core, failing, seen, wording };
+
+    // Only the model knows which functions read, so the result has to have been right before.
+    let was_right = || excerpt.map_or_else(|| whole.was_right_earlier(), |excerpt| excerpt.is_stale);
+    let is_lost = object.is_opaque() && is_final_state(operations, partition, failing) && was_right();
+
+    let anomaly = match excerpt.filter(|excerpt| excerpt.core.calls.len() <= MAX_LISTED) {
         Some(excerpt) => Explanation { core: &excerpt.core, ..whole }.of_excerpt(excerpt, core, &around),
         None => whole.anomaly(&around, contrast),
-    }
+    };
+    if is_lost { Anomaly { title: LOST_WRITE.to_owned(), ..anomaly } } else { anomaly }
 }
 
 struct Explanation<'a> {
@@ -55,6 +71,7 @@ struct Explanation<'a> {
     failing: &'a NumberedCall,
     /// See [`Contrast::seen`].
     seen: Option<Vec<ValueId>>,
+    wording: Wording,
 }
 
 /// Why a value cannot have been there.
@@ -224,11 +241,12 @@ impl Explanation<'_> {
         }
     }
 
-    /// Whether the result would have been right earlier.
+    /// Whether a read has a result that would have been right earlier.
     fn is_stale(&self) -> bool {
-        if self.object.effect(self.failing.op) != Effect::Pure {
-            return false;
-        }
+        self.object.effect(self.failing.op) == Effect::Pure && self.was_right_earlier()
+    }
+
+    fn was_right_earlier(&self) -> bool {
         let mut calls = self.core.calls.clone();
         calls[self.core.failing].start = Nanos(0);
         orders(self.object, &calls, &self.core.starts, self.core.failing) == Some(Orders::Explained)
@@ -256,8 +274,8 @@ impl Explanation<'_> {
         let last_failed = failed.iter().copied().max_by_key(|at| operations.call(*at));
         let Some(writer) = last_failed.or_else(|| writers(value).min_by_key(|at| operations.call(*at)))
         else {
-            let elsewhere =
-                (0..operations.len()).filter(|at| writes(operations, *at, value) && is_possible(*at));
+            let searched = if self.wording == Wording::OfHistory { operations.len() } else { 0 };
+            let elsewhere = (0..searched).filter(|at| writes(operations, *at, value) && is_possible(*at));
             let mut keys = elsewhere.filter_map(|at| operations.get(at).key);
 
             // A value that several keys had is no clue.

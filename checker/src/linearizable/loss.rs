@@ -11,6 +11,20 @@ use super::partition::Partition;
 use super::shrink::Core;
 use crate::model::Effect;
 
+/// Whether a call is a final one, and all final calls with its function and argument have its result.
+pub(super) fn is_final_state(operations: &Operations, partition: &Partition, call: &NumberedCall) -> bool {
+    let own = call.position as usize;
+    let asks_the_same = |at: &usize| {
+        operations.is_final(*at)
+            && operations.outcome(*at) == Outcome::Ok
+            && operations.function(*at) == operations.function(own)
+            && operations.input(*at) == operations.input(own)
+    };
+
+    let mut finals = partition.positions.iter().map(|at| *at as usize).filter(asks_the_same);
+    operations.is_final(own) && finals.all(|at| operations.output(at) == operations.output(own))
+}
+
 /// Whether the failing call of a core misses a write that is gone. `is_stale`: its result was right earlier.
 pub(super) fn is_lost(
     object: &dyn Numbered,

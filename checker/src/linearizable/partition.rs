@@ -25,6 +25,11 @@ impl Partition {
         operations.names().get(self.key)
     }
 
+    /// The same key with only some of its operations.
+    pub(crate) fn with(&self, positions: Vec<u32>) -> Self {
+        Self { key: self.key, positions }
+    }
+
     /// All calls that can change the verdict, as recorded.
     pub(crate) fn calls(&self, object: &dyn Numbered, operations: &Operations) -> Vec<NumberedCall> {
         let call = |at: &u32| object.call(operations, *at as usize);

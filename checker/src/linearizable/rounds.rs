@@ -34,6 +34,10 @@ const SHORTCUT_BYTES_PER_CALL: u64 = 128;
 /// The threads that ask a remote object. They need no processor while they wait.
 const REMOTE_THREADS: usize = 32;
 
+/// The last round once a violation is proven. It allows about a second for a key. Its user waits for the proof, and the keys that
+/// are left make the finding partial.
+pub(super) const LAST_ROUND_BESIDE_VIOLATION: u32 = 3;
+
 /// The violation of a partition, if there is one, or the limit that its last search reached.
 pub(super) type PartitionResult<'a> = Result<Option<Violation<'a>>, Limit>;
 
@@ -50,13 +54,14 @@ pub(super) struct Violation<'a> {
 ///
 /// So a hard partition does not delay the detection of a violation in another one, and the order of the
 /// partitions hardly matters. A search starts afresh in every round, so only running searches use memory;
-/// because the limits grow eightfold, that costs at most a seventh more. After a violation is proven, the
-/// current round is finished and no further one is started. Several threads take partitions from one list when
+/// because the limits grow eightfold, that costs at most a seventh more. After a violation is proven, no
+/// round after `last_round` is started. Several threads take partitions from one list when
 /// there is enough work; the results do not depend on the timing of the threads.
 pub(super) fn decide<'a>(
     object: &'a dyn AnyObject,
     operations: &Operations,
     partitions: &[Partition],
+    last_round: u32,
     meter: &Meter,
 ) -> Vec<PartitionResult<'a>> {
     let mut results: Vec<PartitionResult<'a>> = partitions.iter().map(|_| Err(Limit::Steps)).collect();
@@ -94,7 +99,7 @@ pub(super) fn decide<'a>(
             threads = 1;
         }
 
-        let ends_at_violation = round > 0 && results.iter().any(is_illegal);
+        let ends_at_violation = round >= last_round && results.iter().any(is_illegal);
         if ends_at_violation || !results.iter().any(is_open) {
             break;
         }

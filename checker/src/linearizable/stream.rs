@@ -34,8 +34,8 @@ use super::objects::register::RegisterObject;
 use super::objects::versioned::VersionedObject;
 use super::{NAME, NOTHING_COMPLETED};
 use crate::meter::Meter;
-use crate::text::count;
-use crate::{Anomaly, Budget, CheckError, Counts, Finding, Spec};
+use crate::text::{count, notes};
+use crate::{Anomaly, Budget, CheckError, Counts, Extent, Finding, Spec};
 use kv::PlainKv;
 
 pub(in crate::linearizable) mod kv;
@@ -174,15 +174,18 @@ impl Stream {
         self.counts
     }
 
-    /// The result as a finding. Explanations are short, because earlier operations were discarded.
+    /// The result as a finding. Explanations are short and a violation is partial, because earlier operations were
+    /// discarded: [`linearizable()`](crate::linearizable()) classifies it.
     pub fn finding(&self) -> Finding {
         let Standing { broken, lost, .. } = self.standing();
-        let anomalies: Vec<Anomaly> = broken.iter().map(Broken::anomaly).collect();
+        let extent = Some(self.keys.extent());
+        let anomalies = Vec::from_iter(broken.iter().map(|broken| Anomaly { extent, ..broken.anomaly() }));
         let doubt = match lost {
             Some((keys, why)) => Some(format!("{} could not be followed: {why}", count(keys, "key"))),
             None => (self.counts.ok == 0).then(|| NOTHING_COMPLETED.to_owned()),
         };
-        let doubt = doubt.filter(|_| anomalies.is_empty());
+        let unclassified = broken.map(|_| "a key is followed only up to its first violation".to_owned());
+        let doubt = notes([doubt, unclassified]);
         Finding::new(NAME, self.counts.all(), anomalies, doubt).measured_by(&self.meter)
     }
 
@@ -268,6 +271,9 @@ trait Judge {
 
     /// The result so far.
     fn standing(&self) -> Standing;
+
+    /// How many keys are violated.
+    fn extent(&self) -> Extent;
 }
 
 struct Keys<O: Object> {
@@ -329,6 +335,11 @@ impl<O: Object> Judge for Keys<O> {
             }
         }
         standing
+    }
+
+    fn extent(&self) -> Extent {
+        let broken = self.keys.iter().filter(|key| matches!(key.status, Status::Broken(_)));
+        Extent::of_keys(broken.count(), self.keys.len())
     }
 }
 

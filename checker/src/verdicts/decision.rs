@@ -70,6 +70,7 @@ impl Decision {
         verdict.anomalies.clear();
         for check in verdict.checks.iter_mut().filter(|check| check.outcome != CheckOutcome::Unknown) {
             check.outcome = CheckOutcome::Unknown;
+            check.is_partial = false;
             check.note = Some(note.to_owned());
         }
 

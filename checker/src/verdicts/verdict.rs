@@ -13,8 +13,10 @@ use serde::{Deserialize, Serialize, Serializer};
 use strum::VariantArray;
 
 use super::check_name::CheckName;
+use super::extent::Extent;
 use crate::Progress;
 use crate::cycles::Order;
+use crate::linearizable::tally::Tally;
 use crate::meter::Meter;
 use crate::text::capitalized;
 use crate::transactions::TransactionCycle;
@@ -77,6 +79,9 @@ pub struct CheckResult {
     pub name: String,
     /// The outcome.
     pub outcome: CheckOutcome,
+    /// Whether a check with a violation has left something undecided or unclassified. The note says what.
+    #[serde(default)]
+    pub is_partial: bool,
     /// The number of examined operations, log lines, or processes; 0 if the check lacked what it needs to have seen.
     pub examined: u64,
     /// The duration in milliseconds.
@@ -97,6 +102,8 @@ impl Serialize for CheckResult {
             outcome: CheckOutcome,
             #[serde(skip_serializing_if = "std::ops::Not::not")]
             not_tested: bool,
+            #[serde(skip_serializing_if = "std::ops::Not::not")]
+            is_partial: bool,
             examined: u64,
             duration_ms: u64,
             peak_memory_bytes: u64,
@@ -104,11 +111,12 @@ impl Serialize for CheckResult {
             note: Option<&'a str>,
         }
 
-        let Self { ref name, outcome, examined, duration_ms, peak_memory_bytes, ref note } = *self;
+        let Self { ref name, outcome, is_partial, examined, duration_ms, peak_memory_bytes, ref note } =
+            *self;
         let name = CheckName::parse(name);
         let not_tested = self.is_untested();
         let note = note.as_deref();
-        Stored { name, outcome, not_tested, examined, duration_ms, peak_memory_bytes, note }
+        Stored { name, outcome, not_tested, is_partial, examined, duration_ms, peak_memory_bytes, note }
             .serialize(serializer)
     }
 }
@@ -128,24 +136,6 @@ impl Unchecked<'_> {
 
     fn is_in(note: &str) -> bool {
         note.ends_with(Self::SUFFIX)
-    }
-}
-
-/// The number of keys with an anomaly, if a check shows only some. It writes and reads the beginning of
-/// [`CheckResult::note`].
-#[doc(hidden)]
-#[derive(Debug)]
-pub struct ViolatedKeys(pub usize);
-
-impl ViolatedKeys {
-    const WORDS: &'static str = " keys are violated";
-
-    pub(crate) fn note(&self, shown: usize) -> String {
-        format!("{}{}, {shown} of them are shown", self.0, Self::WORDS)
-    }
-
-    pub fn of(check: &CheckResult) -> Option<Self> {
-        check.note.as_deref()?.split_once(Self::WORDS)?.0.parse().ok().map(Self)
     }
 }
 
@@ -206,6 +196,9 @@ pub struct Anomaly {
     /// The writes that were lost, or missing for a while.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub affected: Option<Affected>,
+    /// How much has its kind and title. All such anomalies of a check have the same extent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extent: Option<Extent>,
 }
 
 /// The kinds of anomalies in which acknowledged writes are gone.
@@ -350,11 +343,12 @@ pub struct Finding {
     pub result: CheckResult,
     /// Not empty exactly when the outcome is [`CheckOutcome::Violation`].
     pub anomalies: Vec<Anomaly>,
+    pub(crate) tally: Tally,
 }
 
 impl Finding {
     /// A violation if there are anomalies. Otherwise a doubt makes the outcome `unknown`, and so does having examined
-    /// nothing: no check is satisfied without evidence.
+    /// nothing: no check is satisfied without evidence. A doubt beside anomalies makes the result partial.
     #[doc(hidden)]
     pub fn new(name: &str, examined: u64, anomalies: Vec<Anomaly>, doubt: Option<String>) -> Self {
         let is_idle = examined == 0 && anomalies.is_empty();
@@ -366,8 +360,10 @@ impl Finding {
         };
         let name = name.to_owned();
         let (duration_ms, peak_memory_bytes) = (0, 0);
-        let result = CheckResult { name, outcome, examined, duration_ms, peak_memory_bytes, note: doubt };
-        Self { result, anomalies }
+        let is_partial = outcome == CheckOutcome::Violation && doubt.is_some();
+        let result =
+            CheckResult { name, outcome, is_partial, examined, duration_ms, peak_memory_bytes, note: doubt };
+        Self { result, anomalies, tally: Tally::default() }
     }
 
     /// The same finding, but not tested if it is valid although the check lacks something that it needs to have seen.
@@ -383,7 +379,9 @@ impl Finding {
     pub(crate) fn with_anomalies(mut self, anomalies: impl IntoIterator<Item = Anomaly>) -> Self {
         self.anomalies.extend(anomalies);
         if !self.anomalies.is_empty() && self.result.outcome != CheckOutcome::Violation {
-            self.result = CheckResult { outcome: CheckOutcome::Violation, note: None, ..self.result };
+            let is_partial = self.result.outcome == CheckOutcome::Unknown && !self.result.is_untested();
+            let note = self.result.note.filter(|_| is_partial);
+            self.result = CheckResult { outcome: CheckOutcome::Violation, is_partial, note, ..self.result };
         }
         self
     }

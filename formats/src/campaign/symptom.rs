@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checker::RunOutcome;
 use checker::incident::Doubt;
 pub use checker::symptom::Symptom;
+use checker::{Extent, RunOutcome};
 use history::{MissingFault, NodeId};
 use internal::lists::Order;
 use serde::{Deserialize, Serialize};
@@ -45,6 +45,9 @@ pub struct IncidentSummary {
     /// The time from the start of the load to its earliest proof, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detected_s: Option<f64>,
+    /// How many of how many keys or operations have the symptom. Of several checks, the one that has found most.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extent: Option<Extent>,
     /// See [`RunResult::abridge`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proofs: Option<Proofs>,

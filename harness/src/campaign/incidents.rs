@@ -58,7 +58,11 @@ pub(super) fn violations(paths: &RunPaths, stored: &StoredVerdict) -> Vec<Incide
     let with_proofs = |shown: &Incident, alike: &[&Incident]| {
         let others = distinct(alike.iter().map(|incident| &incident.id).filter(|id| **id != shown.id));
         let own = [&shown.id].into_iter().chain(others).filter_map(|id| proofs.get(id).cloned());
-        IncidentSummary { proofs: own.reduce(Proofs::and), ..summary(shown, alike) }
+
+        let is_alike = |anomaly: &&Anomaly| alike.iter().any(|incident| incident.id == anomaly.id);
+        let extents = anomalies.iter().filter(is_alike).filter_map(|anomaly| anomaly.extent);
+        let extent = extents.max_by_key(|extent| extent.affected);
+        IncidentSummary { proofs: own.reduce(Proofs::and), extent, ..summary(shown, alike) }
     };
 
     if is_sweep {

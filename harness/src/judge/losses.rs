@@ -18,6 +18,19 @@ pub(super) fn retitle(findings: &mut [Finding], operations: &Operations, events:
             LOST_WRITE.clone_into(&mut anomaly.title);
         }
     }
+
+    // A finding shows only a few of its violations, and a loss can be among the others.
+    let exits =
+        Vec::from_iter(events.iter().filter(|event| matches!(event, RunEvent::Exited { .. })).cloned());
+    for finding in findings {
+        finding.name_losses(operations, &|from, to| was_restarted(&exits, roles, from, to));
+    }
+}
+
+/// Whether all nodes of a role with data have exited between two moments.
+fn was_restarted(events: &[RunEvent], roles: &Roles, from: Nanos, to: Nanos) -> bool {
+    let have_exited = |nodes: &[NodeId]| nodes.iter().all(|node| has_exited(events, node, from, to));
+    roles.all().iter().any(|role| role.keeps_data && have_exited(&role.nodes))
 }
 
 fn is_loss(anomaly: &Anomaly, operations: &Operations, events: &[RunEvent], roles: &Roles) -> bool {
@@ -29,10 +42,7 @@ fn is_loss(anomaly: &Anomaly, operations: &Operations, events: &[RunEvent], role
     let writes = proof.filter(|one| written(one).is_some() && one.ret < Some(failing.call));
     writes.max_by_key(|write| write.ret).is_some_and(|write| {
         let Some((value, acknowledged)) = written(&write).zip(write.ret) else { return false };
-        let have_exited =
-            |nodes: &[NodeId]| nodes.iter().all(|node| has_exited(events, node, acknowledged, failing.call));
-
-        roles.all().iter().any(|role| role.keeps_data && have_exited(&role.nodes))
+        was_restarted(events, roles, acknowledged, failing.call)
             && !is_returned(operations, &write, value, &failing)
     })
 }

@@ -3,10 +3,10 @@
 //! Only a program that exits with 0 and has read every line can pass a history. Everything that is not understood is an error of the
 //! program, with what it wrote.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Instant;
 
-use checker::{Anomaly, Budget, CheckError, Finding};
+use checker::{Anomaly, Budget, CheckError, Extent, Finding};
 use history::{Event, EventKind, History, Nanos, Operations, Outcome};
 use internal::text::quoted;
 use serde::Deserialize;
@@ -77,7 +77,7 @@ fn ask(program: &Program, name: &str, operations: &Operations, budget: &Budget) 
     running.close_input();
 
     let mut anomalies = Vec::new();
-    let mut kinds = HashSet::new();
+    let mut kinds = Kinds::default();
     let mut end = None;
     let mut output_bytes = 0;
     let late = |reason| match Instant::now() < deadline {
@@ -90,7 +90,12 @@ fn ask(program: &Program, name: &str, operations: &Operations, budget: &Budget) 
         let is_unfinished = end.is_none() && !matches!(next, Ok(Some(_)));
         if output_bytes > OUTPUT_LIMIT_BYTES || is_full && is_unfinished {
             let note = format!("stopped after {} MiB of output", output_bytes >> 20);
-            return Ok(Finding::new(name, operations.len() as u64, anomalies, Some(note)));
+            return Ok(Finding::new(
+                name,
+                operations.len() as u64,
+                kinds.measure(anomalies, operations),
+                Some(note),
+            ));
         }
 
         let Some(written) = next.map_err(late)? else { break };
@@ -100,9 +105,11 @@ fn ask(program: &Program, name: &str, operations: &Operations, budget: &Budget) 
         match serde_json::from_slice(&written) {
             Ok(Line::End(last)) => end = Some(last),
             Ok(Line::Violation(violation)) => {
-                let is_new = kinds.len() < MAX_KINDS && kinds.insert(violation.violation.clone());
-                if is_new || !is_full {
-                    anomalies.push(violation.anomaly(operations, &events)?);
+                let anomaly = violation.anomaly(operations, &events)?;
+                if kinds.count(&anomaly.kind) || !is_full {
+                    anomalies.push(anomaly);
+                } else {
+                    kinds.has_omitted |= !kinds.violations.contains_key(&anomaly.kind);
                 }
             }
             Err(_) => {
@@ -123,12 +130,45 @@ fn ask(program: &Program, name: &str, operations: &Operations, budget: &Budget) 
                 Some(0) => Some(format!("`{program}` found nothing to examine in the history")),
                 _ => unanswered_final_function(operations).map(|f| format!("no final `{f}` succeeded")),
             };
-            Ok(Finding::new(name, examined.unwrap_or(operations.len() as u64), anomalies, doubt))
+            let omitted =
+                kinds.has_omitted.then(|| format!("`{program}` named more than {MAX_KINDS} violations"));
+            let anomalies = kinds.measure(anomalies, operations);
+            Ok(Finding::new(name, examined.unwrap_or(operations.len() as u64), anomalies, doubt.or(omitted)))
         }
         Some(End { checked, .. }) if is_success => {
             Err(format!("has read {checked} of {} lines", events.len()))
         }
         _ => Err(format!("{} without `{{\"checked\":N}}` and the exit status 0", running.ended())),
+    }
+}
+
+/// How often a program has named each violation.
+#[derive(Default)]
+struct Kinds {
+    violations: HashMap<String, usize>,
+    /// Whether a kind beyond [`MAX_KINDS`] has no anomaly.
+    has_omitted: bool,
+}
+
+impl Kinds {
+    /// Returns whether the kind is new, and within the limit.
+    fn count(&mut self, kind: &str) -> bool {
+        let is_new = !self.violations.contains_key(kind);
+        if is_new && self.violations.len() == MAX_KINDS {
+            return false;
+        }
+        *self.violations.entry(kind.to_owned()).or_default() += 1;
+        is_new
+    }
+
+    fn measure(&self, mut anomalies: Vec<Anomaly>, operations: &Operations) -> Vec<Anomaly> {
+        let extents: HashMap<&String, Extent> = self
+            .violations
+            .iter()
+            .map(|(kind, times)| (kind, Extent::of_operations(*times, operations)))
+            .collect();
+        anomalies.iter_mut().for_each(|anomaly| anomaly.extent = extents.get(&anomaly.kind).copied());
+        anomalies
     }
 }
 

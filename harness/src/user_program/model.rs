@@ -70,6 +70,7 @@ fn search_and_confirm(program: &Program, history: &History, budget: &Budget) -> 
     };
     if let Some(reason) = doubt {
         (finding.result.outcome, finding.result.note) = (CheckOutcome::Unknown, note(reason));
+        finding.result.is_partial = false;
         finding.anomalies.clear();
     }
     Ok(seen.qualify(finding))

@@ -3,10 +3,9 @@
 use std::collections::HashSet;
 
 use checker::symptom::Symptom;
-use checker::verdict::{LOST_WRITE, ViolatedKeys};
+use checker::verdict::LOST_WRITE;
 use checker::{Anomaly, CheckOutcome, CheckResult, Claim, Verdict, run_health};
 use formats::failure::{Failure, MAX_PROOF_OPERATIONS, Period, ProofOperation};
-use formats::known::first_of_each_kind;
 use history::{Operation, Outcome};
 use internal::lists::{Order, distinct};
 
@@ -42,6 +41,7 @@ pub(super) fn record(evidence: &Evidence<'_>, checked: Option<String>) -> Failur
         proof,
         notes: unknown_writes.into_iter().chain(about_lost_delete(evidence)).collect(),
         checked,
+        share: anomaly.extent,
         ..Failure::default()
     }
 }
@@ -144,26 +144,18 @@ pub(super) fn about_level(failure: &Failure) -> String {
     failure.checked.as_ref().map(|level| format!(" (checked: {level})")).unwrap_or_default()
 }
 
-/// `10 keys are affected; the report has 7 proofs, also of crash (A2).` Only the first anomaly speaks of the whole verdict.
+/// `10 of 80 keys are affected; the report has 7 proofs, also of crash (A2).` Only the first anomaly speaks of the whole verdict.
 pub(super) fn extent(verdict: &Verdict, anomaly: &Anomaly, subject: &str) -> String {
     let is_first = verdict.anomalies.first().is_some_and(|first| first.id == anomaly.id);
     let all = if is_first { &verdict.anomalies[..] } else { &[] };
 
-    let shown_keys = distinct(all.iter().filter_map(|anomaly| anomaly.key.as_ref())).len();
-    let violated_keys = verdict.checks.iter().filter(|_| is_first).filter_map(ViolatedKeys::of);
-    let all_keys = violated_keys.map(|keys| keys.0).fold(shown_keys, usize::max);
-
-    // A crash or a log line has affected none of the keys of other anomalies.
-    let keys = if anomaly.key.is_some() { all_keys } else { 0 };
-    let affected = match (anomaly.affected.as_ref().map(|affected| affected.number as usize), keys) {
-        (Some(1), _) => "1 write is affected".to_owned(),
-        (Some(writes), _) => format!("{} are affected", plural(writes, "write")),
-        (None, 0 | 1) => String::new(),
-        (None, keys) => format!("{} are affected", plural(keys, "key")),
+    let affected = match anomaly.extent.filter(|extent| extent.total > 1) {
+        Some(extent) => format!("{extent} {} affected", if extent.affected == 1 { "is" } else { "are" }),
+        None => String::new(),
     };
 
     let mut names = HashSet::new();
-    let kinds = first_of_each_kind(all).filter(|one| names.insert(one.name())).skip(1).take(MAX_KINDS);
+    let kinds = all.iter().filter(|one| names.insert(one.name())).skip(1).take(MAX_KINDS);
     let kinds = Vec::from_iter(kinds.map(|other| format!("{} ({})", name(other), shortened(&other.id, 8))));
     let proofs = match all.len() {
         0 | 1 => String::new(),

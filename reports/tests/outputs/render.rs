@@ -457,7 +457,7 @@ fn poison(value: &mut Value) {
         Value::Array(items) => items.iter_mut().for_each(poison),
         Value::Object(fields) => {
             for (name, field) in fields {
-                if !matches!(name.as_str(), "outcome" | "event" | "phase" | "type") {
+                if !matches!(name.as_str(), "outcome" | "event" | "phase" | "type" | "unit") {
                     poison(field);
                 }
             }

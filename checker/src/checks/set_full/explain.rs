@@ -9,7 +9,7 @@ use crate::checks::inspection::Proof;
 use crate::linearizable::object::function;
 use crate::text::{Text, capitalized, grouped, joined, quoted_error};
 use crate::verdicts::order::TimeSpan;
-use crate::{Affected, Anomaly};
+use crate::{Affected, Anomaly, Extent, ExtentUnit};
 
 /// The maximum number of elements that are listed in one line.
 const MAX_NAMED: usize = 20;
@@ -170,6 +170,7 @@ impl Ledger<'_> {
         Anomaly {
             details: vec![format!("{kind}: {named}{more}")],
             affected: (affected.len() > 1).then(|| Affected::at(known.collect())),
+            extent: Some(Extent::of_part(affected.len(), ExtentUnit::Writes)),
             ..proof.of_key(key).anomaly(text, kind)
         }
     }

@@ -8,6 +8,7 @@ use internal::lists::distinct;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Place, Problem};
+use crate::Extent;
 use crate::linearizable::object::function;
 use crate::linearizable::writers::{abortion, is_aborted, writes};
 use crate::sessions::trace::{AccessNames, access_names};
@@ -43,7 +44,7 @@ pub(super) struct Accesses {
     /// read, and its key has no compare-and-set that could depend on it.
     pub unnecessary: Vec<bool>,
     /// The positions of reads of values that were never written, and these values.
-    never_written: Vec<(usize, u64)>,
+    pub never_written: Vec<(usize, u64)>,
 }
 
 impl Accesses {
@@ -103,9 +104,35 @@ impl Accesses {
         Some(KeyAccesses { all, writes, writers })
     }
 
-    /// An anomaly for a read of a value that was never written.
-    pub(super) fn read_of_unwritten_value(&self, operations: &Operations) -> Option<Anomaly> {
-        let (at, name) = *self.never_written.iter().min()?;
+    /// An anomaly for the reads of values that were never written, and one for those whose writes had no effect.
+    pub(super) fn reads_of_unwritten_values(&self, operations: &Operations) -> Vec<Anomaly> {
+        if self.never_written.is_empty() {
+            return Vec::new();
+        }
+
+        let written = |at: usize| {
+            let input = operations.input(at);
+            [Some(input), operations.values().elements(input).last().copied()]
+                .map(|value| (operations.key(at), value))
+        };
+        let failed = FxHashSet::from_iter(
+            (0..operations.len()).filter(|at| is_aborted(operations, *at)).flat_map(written),
+        );
+        let (aborted, garbage): (Vec<(usize, u64)>, Vec<(usize, u64)>) = self
+            .never_written
+            .iter()
+            .partition(|(at, name)| failed.contains(&(operations.key(*at), Some(ValueId(*name as u32)))));
+
+        let mut groups = [aborted, garbage];
+        groups.sort_by_key(|reads| reads.iter().min().copied());
+        let explain = |reads: &Vec<(usize, u64)>| {
+            let anomaly = Self::read_of_unwritten_value(operations, *reads.iter().min()?);
+            Some(Anomaly { extent: Some(Extent::of_operations(reads.len(), operations)), ..anomaly })
+        };
+        groups.iter().filter_map(explain).collect()
+    }
+
+    fn read_of_unwritten_value(operations: &Operations, (at, name): (usize, u64)) -> Anomaly {
         let operation = operations.get(at);
         let key = operation.key.as_deref();
         let value = ValueId(name as u32);
@@ -117,7 +144,7 @@ impl Accesses {
             of_key.rfind(|other| is_aborted(operations, *other) && writes(operations, *other, value))
         else {
             let sentence = format!("{read}, but never written.");
-            return Some(Anomaly::new(super::explain::KIND, key, &sentence, vec![operation.index]));
+            return Anomaly::new(super::explain::KIND, key, &sentence, vec![operation.index]);
         };
 
         let writer = operations.get(aborted);
@@ -129,7 +156,7 @@ impl Accesses {
         );
         let anomaly =
             Anomaly::new(super::explain::KIND, key, &sentence, distinct([writer.index, operation.index]));
-        Some(Anomaly { title: "aborted read".to_owned(), contradiction: Some(operation.index), ..anomaly })
+        Anomaly { title: "aborted read".to_owned(), contradiction: Some(operation.index), ..anomaly }
     }
 }
 

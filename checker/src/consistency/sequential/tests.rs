@@ -99,6 +99,18 @@ fn long(spec: Spec, count: usize, processes: u32, keys: u8, unique: bool, unknow
 }
 
 #[test]
+fn aborted_read_hides_no_contradiction() {
+    let operations =
+        r#"[["write",9],["read",null,9],["write",1],["write",2],["read",null,2],["read",null,1]]"#;
+    let mut rows = crate::simulation::sequence(serde_json::from_str(operations).unwrap());
+    rows.operations[0].outcome = history::Outcome::Fail;
+    rows.operations[2..].iter_mut().for_each(|row| row.process = history::Process(7));
+
+    let anomalies = judge(Spec::Register, &rows).anomalies;
+    assert_eq!(Vec::from_iter(anomalies.iter().map(|one| &one.title)), ["aborted read", "no common order"]);
+}
+
+#[test]
 fn linearizable_histories_of_every_object_are_accepted() {
     for spec in Spec::OBJECTS {
         let mut rows = long(spec, 2000, 5, 3, false, false);

@@ -9,27 +9,34 @@ use std::ops::Range;
 
 use history::ValueId;
 use internal::lists::best_places;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::log::Log;
+use super::losses::Loss;
 use super::order::{Facts, Stop};
 use super::phenomenon::{KeyAnomalies, KeyAnomaly, Phenomenon};
 use super::{Isolation, lists, registers, visibility};
-use crate::Anomaly;
 use crate::cycles::Dependency::{
     Process, Realtime, Rw, RwProcess, RwRealtime, Wr, Ww, WwAtomic, WwCausal, WwProcess, WwRealtime,
     WwUnknown, WwUnseen,
 };
 use crate::cycles::{
     Cycle, CyclicGraph, Dependencies, Dependency, Edges, Explain, Order, Step, bits, short_cycle,
+    short_cycles,
 };
 use crate::grouping::Groups;
 use crate::meter::{Limit, Meter, Poller};
 use crate::parallel::{OPERATIONS_PER_THREAD, in_parallel};
+use crate::verdict::LOST_WRITE;
+use crate::{Anomaly, Extent};
 
 const ACCESSES_PER_CHECK: usize = 1 << 16;
 
 /// The maximum number of explained anomalies.
 const MAX_ANOMALIES: usize = 5;
+
+/// A stale read, or a lost write.
+const MISSED_WRITE: Phenomenon = Phenomenon::Cycle(Cycle::GSingle, Order::Realtime);
 
 /// Models that require an order of all transactions, weaker models first. Without predicates serializability
 /// equals repeatable read.
@@ -48,6 +55,9 @@ pub(super) struct Evidence<'a> {
     claim: Isolation,
     pub key_anomalies: KeyAnomalies,
     cycles: Vec<(Phenomenon, Vec<Step>)>,
+    /// The transactions that lie on forbidden cycles, by the phenomenon of their component.
+    on_cycles: FxHashMap<Phenomenon, FxHashSet<u32>>,
+    losses: Vec<Loss>,
     /// Models without an order that explains every read.
     unordered: Vec<(Isolation, Anomaly)>,
     /// Whether the budget was exhausted before an order of registers was found or ruled out.
@@ -56,11 +66,33 @@ pub(super) struct Evidence<'a> {
 
 impl<'a> Evidence<'a> {
     pub(super) fn new(log: &'a Log, claim: Isolation, key_anomalies: KeyAnomalies) -> Self {
-        Self { log, claim, key_anomalies, cycles: Vec::new(), unordered: Vec::new(), is_undecided: false }
+        Self {
+            log,
+            claim,
+            key_anomalies,
+            cycles: Vec::new(),
+            on_cycles: FxHashMap::default(),
+            losses: Vec::new(),
+            unordered: Vec::new(),
+            is_undecided: false,
+        }
     }
 
     /// Searches for anomalies that the claim forbids, and for others as far as the budget allows.
     pub(super) fn find(&mut self, meter: &Meter) -> Result<(), Limit> {
+        let searched = self.search(meter);
+        self.find_losses();
+        searched
+    }
+
+    /// A lost write violates only claims about real time, and then it is never the only anomaly.
+    fn find_losses(&mut self) {
+        if self.losses.is_empty() && MISSED_WRITE.is_forbidden_by(self.claim) && self.rules_out(self.claim) {
+            self.losses = self.log.losses();
+        }
+    }
+
+    fn search(&mut self, meter: &Meter) -> Result<(), Limit> {
         let Self { log, claim, .. } = *self;
         if log.is_list {
             let edges = relate_lists(log, &mut self.key_anomalies, meter)?;
@@ -102,11 +134,54 @@ impl<'a> Evidence<'a> {
         let graph = Dependencies::new(&self.log.timeline, edges, &mut meter)?;
         let Some(cyclic_graph) = CyclicGraph::of(&graph, &meter)? else { return Ok(()) };
         find_forbidden(self, &cyclic_graph, &mut Poller::new(&meter))?;
+        if self.rules_out(self.claim) {
+            self.find_losses();
+            self.classify_components(&cyclic_graph, &mut Poller::new(&meter))?;
+        }
         if self.cycles.iter().any(|(phenomenon, _)| phenomenon.is_forbidden_by(Isolation::ReadAtomic)) {
             return Ok(());
         }
         let examined = visibility::examine(self.log, &cyclic_graph, &mut self.key_anomalies, &meter);
         if self.claim.implies(Isolation::ReadAtomic) { examined } else { Ok(()) }
+    }
+
+    /// Finds a cycle in every component that the claim forbids, so that a frequent phenomenon hides no other one.
+    ///
+    /// A transaction counts only for the weakest model that it violates. One whose write is lost is left out, because it would join all
+    /// later transactions into one component.
+    fn classify_components(&mut self, graph: &CyclicGraph, poller: &mut Poller) -> Result<(), Limit> {
+        let mut excluded = FxHashSet::from_iter(self.losses.iter().map(|loss| loss.write.transaction()));
+        let claim = self.claim;
+
+        for (model, counted) in RULES.into_iter().filter(|(model, _)| claim.implies(*model)) {
+            let apart = model.has_snapshots().then_some([ANTI_DEPENDENCIES; 2]);
+            for counted in [counted & !INFERRED, counted] {
+                short_cycles(
+                    &graph.view(counted, apart),
+                    &mut excluded,
+                    poller,
+                    &mut |cycle, transactions| {
+                        let phenomenon = phenomenon_of(self.log, &cycle);
+                        self.on_cycles.entry(phenomenon).or_default().extend(transactions);
+
+                        let is_same = |(known, steps): &(Phenomenon, Vec<Step>)| {
+                            *known == phenomenon && !self.is_loss(*known, steps)
+                        };
+                        if !self.cycles.iter().any(is_same) {
+                            self.cycles.push((phenomenon, cycle));
+                        }
+                    },
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the write that a transaction of a cycle misses is lost.
+    fn is_loss(&self, phenomenon: Phenomenon, cycle: &[Step]) -> bool {
+        let missed =
+            cycle.iter().position(|(_, why)| why.is_anti()).map(|at| cycle[(at + 1) % cycle.len()].0);
+        phenomenon == MISSED_WRITE && self.losses.iter().any(|loss| Some(loss.write.transaction()) == missed)
     }
 
     /// Searches for an order that the claim requires, unless the claim is already ruled out. If the claim is
@@ -149,16 +224,55 @@ impl<'a> Evidence<'a> {
     /// cycles, which explain the most, before anomalies of single keys.
     pub(super) fn anomalies(&self) -> Vec<Anomaly> {
         let proofs = Vec::from_iter(self.proofs().filter(|(found, _)| found.is_forbidden_by(self.claim)));
-        let is_repeated = |at: usize| proofs[..at].iter().any(|(phenomenon, _)| *phenomenon == proofs[at].0);
+        let symptoms = Vec::from_iter(proofs.iter().map(|(phenomenon, proof)| {
+            (phenomenon, matches!(proof, Proof::Cycle(steps) if self.is_loss(*phenomenon, steps)))
+        }));
+        let is_repeated = |at: usize| symptoms[..at].contains(&symptoms[at]);
         let rank = |at| (is_repeated(at), matches!(proofs[at], (_, Proof::Key(_))));
         let explain: &dyn Explain = self.log;
+        let operations = self.log.timeline.operations;
+        let of_losses = || Some(Extent::of_writes(self.lost_transactions(), operations));
         let anomaly = |at: usize| match proofs[at] {
-            (_, Proof::Key(key_anomaly)) => self.log.key_anomaly(key_anomaly),
-            (_, Proof::Order(anomaly)) => anomaly.clone(),
-            (kind, Proof::Cycle(steps)) => explain.cycle(&kind.name(), kind.damage(), &explain.links(steps)),
+            (kind, Proof::Key(key_anomaly)) => {
+                let keys = self.key_anomalies.keys.iter().filter(|(of, _)| *of == kind).count();
+                let extent = Some(Extent::of_keys(keys, self.log.keys.len()));
+                Anomaly { extent, ..self.log.key_anomaly(key_anomaly) }
+            }
+            (_, Proof::Order(anomaly)) => {
+                let extent = Some(Extent::of_operations(anomaly.operations.len(), operations));
+                Anomaly { extent, ..anomaly.clone() }
+            }
+            (kind, Proof::Cycle(steps)) => {
+                let anomaly = explain.cycle(&kind.name(), kind.damage(), &explain.links(steps));
+                if self.is_loss(kind, steps) {
+                    return Anomaly { title: LOST_WRITE.to_owned(), extent: of_losses(), ..anomaly };
+                }
+                let affected = self.on_cycles.get(&kind).map_or(steps.len(), FxHashSet::len);
+                Anomaly { extent: Some(Extent::of_operations(affected, operations)), ..anomaly }
+            }
         };
         let phenomena = (0..proofs.len()).filter(|at| !is_repeated(*at)).count();
-        best_places(proofs.len(), MAX_ANOMALIES.max(phenomena), rank).into_iter().map(anomaly).collect()
+        let shown = best_places(proofs.len(), MAX_ANOMALIES.max(phenomena), rank);
+        let mut anomalies = Vec::from_iter(shown.into_iter().map(anomaly));
+
+        if let Some(loss) = self.losses.first()
+            && anomalies.iter().all(|anomaly| anomaly.title != LOST_WRITE)
+        {
+            anomalies
+                .push(Anomaly { extent: of_losses(), ..self.log.explain_loss(loss, &MISSED_WRITE.name()) });
+        }
+
+        // A phenomenon can show both in cycles and at single keys.
+        for at in 0..anomalies.len() {
+            let is_same =
+                |first: &&Anomaly| first.kind == anomalies[at].kind && first.title == anomalies[at].title;
+            anomalies[at].extent = anomalies.iter().find(is_same).and_then(|first| first.extent);
+        }
+        anomalies
+    }
+
+    fn lost_transactions(&self) -> usize {
+        FxHashSet::from_iter(self.losses.iter().map(|loss| loss.write.transaction())).len()
     }
 }
 
@@ -337,6 +451,47 @@ mod tests {
         let run = |max_steps| Search::new(&facts, model, max_steps, &meter).unwrap().run(&meter);
         assert_eq!(run(0), Err(Stop::Limit(Limit::Steps)));
         assert_eq!(run(u64::MAX), Ok(()));
+    }
+
+    /// The titles and extents of transactions that run one after the other. The last one is final.
+    fn symptoms(spec: Spec, transactions: &str) -> Vec<String> {
+        let transactions: Vec<serde_json::Value> = serde_json::from_str(transactions).unwrap();
+        let mut rows = Rows::default();
+        for (at, steps) in (0..).zip(transactions) {
+            rows.push(at as u32, ("txn", steps.clone()), (Outcome::Ok, steps), (10 * at, 10 * at + 5));
+        }
+        rows.last().is_final = true;
+
+        let finding =
+            super::super::judge(spec, Isolation::StrictSerializable, &rows.history(), &Budget::default());
+        let anomalies = finding.unwrap().anomalies;
+        let mut all =
+            Vec::from_iter(anomalies.iter().map(|one| format!("{}: {}", one.title, one.extent.unwrap())));
+        all.sort();
+        all
+    }
+
+    #[test]
+    fn stale_read_hides_no_lost_write() {
+        let lists =
+            r#"[[["append","y",1]], [["append","x",1]], [["r","x",[]]], [["r","x",[1]],["r","y",[]]]]"#;
+        let registers = r#"[[["w","y",1]], [["w","x",1]], [["r","x",null]], [["r","x",1],["r","y",null]]]"#;
+        for (spec, transactions) in [(Spec::ListAppend, lists), (Spec::RwRegister, registers)] {
+            assert_eq!(
+                symptoms(spec, transactions),
+                ["lost write: 1 of 4 writes", "stale read: 2 of 4 operations"]
+            );
+        }
+    }
+
+    #[test]
+    fn cycle_of_a_weak_model_hides_none_of_a_stronger_one() {
+        let transactions = r#"[[["append","a",1],["r","b",[1]]], [["append","b",1],["r","a",[1]]],
+            [["append","x",1]], [["r","x",[]]], [["r","x",[1]]]]"#;
+        assert_eq!(
+            symptoms(Spec::ListAppend, transactions),
+            ["circular information flow: 2 of 5 operations", "stale read: 2 of 5 operations"]
+        );
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! The anomalies of transactions, with the names of Adya's thesis and of Elle, and the models that forbid them.
 
 use history::ValueId;
+use rustc_hash::FxHashSet;
 
 use super::Isolation;
 use crate::cycles::{Cycle, Order};
@@ -162,12 +163,15 @@ pub(super) struct KeyAnomaly {
 #[derive(Debug, Default)]
 pub(super) struct KeyAnomalies {
     pub kept: Vec<KeyAnomaly>,
+    /// The keys of all of them.
+    pub keys: FxHashSet<(Phenomenon, ValueId)>,
     /// Accesses that prove nothing, because several transactions wrote the same value to the key.
     pub ambiguous: usize,
 }
 
 impl KeyAnomalies {
     pub(super) fn add(&mut self, phenomenon: Phenomenon, key: ValueId, value: ValueId, transactions: &[u32]) {
+        self.keys.insert((phenomenon, key));
         if self.kept.iter().filter(|kept| kept.phenomenon == phenomenon).count() < KEPT {
             self.kept.push(KeyAnomaly { phenomenon, key, value, transactions: transactions.to_vec() });
         }
@@ -176,6 +180,7 @@ impl KeyAnomalies {
     /// Adds the anomalies of later keys.
     pub(super) fn append(&mut self, later: &Self) {
         later.kept.iter().for_each(|one| self.add(one.phenomenon, one.key, one.value, &one.transactions));
+        self.keys.extend(&later.keys);
         self.ambiguous += later.ambiguous;
     }
 }

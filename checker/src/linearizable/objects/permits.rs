@@ -92,7 +92,7 @@ pub(crate) struct PermitsObject<'a> {
 
 impl PermitsObject<'_> {
     pub(crate) fn check(&self, operations: &Operations, budget: &Budget) -> Result<Finding, CheckError> {
-        check(self, operations, budget, Meter::start(budget))
+        check(self, None, operations, budget, Meter::start(budget))
     }
 }
 

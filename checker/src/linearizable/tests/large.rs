@@ -48,7 +48,7 @@ fn several_violated_keys_are_explained_smallest_first() {
     let sizes: Vec<usize> = finding.anomalies.iter().map(|anomaly| anomaly.operations.len()).collect();
     assert_eq!(sizes.len(), 5);
     assert!(sizes.is_sorted(), "{sizes:?}");
-    assert_eq!(finding.result.note.as_deref(), Some("7 keys are violated, 5 of them are shown"));
+    assert_eq!(finding.anomalies[0].extent, Some(crate::Extent::of_keys(7, 7)));
 }
 
 /// Several hundred operations of unknown outcome, all open to the end, and a chain of reads of some of their
@@ -109,6 +109,7 @@ fn hard_key_does_not_hide_a_violation_of_another() {
     let finding = check(&merged(vec![hard(60, 9), bad]));
     assert_eq!(finding.result.outcome, CheckOutcome::Violation);
     assert_eq!(finding.anomalies[0].key.as_deref(), Some("k1"));
+    assert!(finding.result.is_partial);
     expect!["0 of 2 keys are valid, 1 violated, 1 undecided, first key k0 with 61 operations: the search ended when a violation was found"].assert_eq(&finding.result.note.unwrap());
 }
 

@@ -208,11 +208,11 @@ fn violation_stays_a_violation_under_changes() {
                 let what = format!("{spec}, {size} operations, {name}: {finding:?}");
                 assert_eq!(finding.result.outcome, CheckOutcome::Violation, "{what}");
                 assert_streamed(spec, rows.clone(), CheckOutcome::Violation, &what);
-                assert_eq!(finding.anomalies.len(), 1, "{what}");
-                let anomaly = &finding.anomalies[0];
-                assert_eq!(anomaly.key.as_deref(), Some("k0"), "{what}");
-                assert!(anomaly.operations.len() <= MAX_NAMED, "{what}");
-                assert_violation_alone(spec, &rows, &anomaly.operations, &what);
+                for anomaly in &finding.anomalies {
+                    assert_eq!(anomaly.key.as_deref(), Some("k0"), "{what}");
+                    assert!(anomaly.operations.len() <= MAX_NAMED, "{what}");
+                    assert_violation_alone(spec, &rows, &anomaly.operations, &what);
+                }
             }
         }
     }
@@ -231,8 +231,11 @@ fn operations_of_an_explanation_are_a_violation_by_themselves() {
             for anomaly in &finding.anomalies {
                 violations += 1;
                 let what = format!("{spec}, seed {seed}: {anomaly:?}");
-                assert!(!anomaly.details.is_empty() || anomaly.operations.len() == MAX_NAMED, "{what}");
-                if !anomaly.details.is_empty() {
+
+                // Only the proof of a search has a definition, and its details.
+                let is_whole = anomaly.definition.is_none() || !anomaly.details.is_empty();
+                assert!(is_whole || anomaly.operations.len() == MAX_NAMED, "{what}");
+                if is_whole {
                     assert_violation_alone(spec, &rows, &anomaly.operations, &what);
                 }
             }
