@@ -49,6 +49,7 @@ mod collections;
 mod excerpt;
 mod explain;
 mod findings;
+mod freshness;
 mod frontier;
 mod known_order;
 mod loss;

@@ -4,9 +4,9 @@
 //! the terminal, the top of the page, JUnit and `failure.md` from it. Its texts are finished: they are shown whole, and never searched.
 
 use checker::Extent;
-use checker::incident::Standing;
 use checker::symptom::Symptom;
 use history::{Nanos, NodeId, Outcome};
+use judge::incident::Standing;
 use serde::{Deserialize, Serialize};
 
 use crate::origin::Promise;

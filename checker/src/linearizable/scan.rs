@@ -17,7 +17,7 @@ use rustc_hash::FxHashMap;
 use super::writers::is_aborted;
 use crate::Spec;
 
-pub(super) use self::registers::Register;
+pub(super) use self::registers::{Register, written};
 
 pub(super) const STALE_READ: &str = "stale read";
 pub(super) const LOST_UPDATE: &str = "lost update";

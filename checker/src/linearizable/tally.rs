@@ -1,11 +1,13 @@
 //! All classified violations of a check, of which a finding shows only a few. They give each title a proof and its extent.
 
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 
 use history::{Nanos, Operations};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::explain::KIND;
+use super::freshness::Freshness;
 use super::object::function;
 use super::scan::{IMPOSSIBLE, LOST_UPDATE, STALE_READ, Scanned, Why};
 use super::writers::abortion;
@@ -134,17 +136,18 @@ impl Tally {
 }
 
 impl Finding {
-    /// Calls a write lost if nothing returns it after all its copies in memory were gone, also where no proof was shown for it.
-    /// `was_restarted` says whether they were, between two moments.
+    /// Calls a write lost if nothing returns it after a restart, although the node has caught up, also where no proof was shown for it.
+    /// `was_restarted` says whether all copies in memory were gone between two moments.
     #[doc(hidden)]
     pub fn name_losses(&mut self, operations: &Operations, was_restarted: &dyn Fn(Nanos, Nanos) -> bool) {
         if self.anomalies.is_empty() {
             return;
         }
 
+        let freshness = LazyCell::new(|| Freshness::of(operations));
         let is_lost = |case: &Case| {
             let acknowledged = operations.ret(operations.position_of(case.vanished?)?)?;
-            Some(was_restarted(acknowledged, operations.call(operations.position_of(case.wrong)?)))
+            Some(was_restarted(acknowledged, freshness.at(operations, operations.position_of(case.wrong)?)?))
         };
         let shown: FxHashMap<u64, usize> = self
             .anomalies

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checker::Anomaly;
-use checker::incident::{Excuse, Incident, Standing};
 use checker::symptom::{self, Symptom};
 use formats::campaign::{IncidentSummary, Proofs};
 use formats::crash_test::Sweep;
@@ -11,6 +10,7 @@ use formats::failure::Failure;
 use formats::run::StoredVerdict;
 use history::{History, Nanos, RunEntry, RunEvent, RunPaths, RunPhase, read_history, read_run_entries};
 use internal::lists::distinct;
+use judge::incident::{Excuse, Incident, Standing};
 
 use super::collect::rounded;
 
@@ -58,11 +58,7 @@ pub(super) fn violations(paths: &RunPaths, stored: &StoredVerdict) -> Vec<Incide
     let with_proofs = |shown: &Incident, alike: &[&Incident]| {
         let others = distinct(alike.iter().map(|incident| &incident.id).filter(|id| **id != shown.id));
         let own = [&shown.id].into_iter().chain(others).filter_map(|id| proofs.get(id).cloned());
-
-        let is_alike = |anomaly: &&Anomaly| alike.iter().any(|incident| incident.id == anomaly.id);
-        let extents = anomalies.iter().filter(is_alike).filter_map(|anomaly| anomaly.extent);
-        let extent = extents.max_by_key(|extent| extent.affected);
-        IncidentSummary { proofs: own.reduce(Proofs::and), extent, ..summary(shown, alike) }
+        IncidentSummary { proofs: own.reduce(Proofs::and), ..summary(shown, alike) }
     };
 
     if is_sweep {
@@ -115,6 +111,7 @@ fn is_of_new_build(incident: &Incident, entries: &[RunEntry]) -> bool {
 fn with_anomalies(stored: &StoredVerdict) -> Vec<Incident> {
     let of_anomaly = |anomaly: &Anomaly, symptom| Incident {
         id: anomaly.id.clone(),
+        extent: anomaly.extent,
         ..Incident::new(symptom, Standing::Violation, anomaly.explanation.clone())
     };
     let anomalies = &stored.verdict.anomalies;
@@ -153,6 +150,7 @@ fn summary(shown: &Incident, alike: &[&Incident]) -> IncidentSummary {
             Standing::Violation | Standing::Excused(_) => None,
         },
         explanation: shown.explanation.clone(),
+        extent: alike.iter().filter_map(|incident| incident.extent).max_by_key(|extent| extent.affected),
         ..IncidentSummary::default()
     }
 }

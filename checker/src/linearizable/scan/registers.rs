@@ -165,7 +165,7 @@ impl Register {
 }
 
 /// The value that an operation tries to write.
-fn written(operations: &Operations, at: usize) -> Option<ValueId> {
+pub(in crate::linearizable) fn written(operations: &Operations, at: usize) -> Option<ValueId> {
     match function(operations, at) {
         "write" | "put" => Some(operations.input(at)),
         "cas" => operations.values().elements(operations.input(at)).get(1).copied(),
