@@ -128,10 +128,10 @@ mod tests {
     fn check(name: &str, events: &[RunEvent]) -> Finding {
         let verdict = decision(events).verdict;
         let result = verdict.checks.into_iter().find(|check| check.name == name).unwrap();
-        Finding {
-            result,
-            anomalies: verdict.anomalies.into_iter().filter(|anomaly| anomaly.kind == name).collect(),
-        }
+        let anomalies = verdict.anomalies.into_iter().filter(|anomaly| anomaly.kind == name).collect();
+        let mut finding = Finding::new(name, 0, anomalies, None);
+        finding.result = result;
+        finding
     }
 
     fn crash(events: &[RunEvent]) -> Finding {
