@@ -131,6 +131,7 @@ pub use verdicts::check_name::CheckName;
 #[doc(hidden)]
 pub use verdicts::evidence::Observations;
 pub use verdicts::expect::Expect;
+pub use verdicts::extent::{Extent, ExtentUnit};
 pub use verdicts::requirements::Requirements;
 #[doc(hidden)]
 pub use verdicts::sighting::{Sighting, Sightings};

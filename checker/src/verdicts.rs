@@ -3,6 +3,7 @@
 pub(crate) mod check_name;
 pub(crate) mod evidence;
 pub mod expect;
+pub(crate) mod extent;
 #[doc(hidden)]
 pub mod order;
 pub(crate) mod requirements;

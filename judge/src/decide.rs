@@ -28,7 +28,7 @@ use crate::requirement::Requirement;
 use crate::seen::{self, Judged, Proof};
 use crate::timeline::Circumstance;
 use crate::{
-    Assessed, Assessment, Evidence, Fact, Ledger, Seen, Sign, Span, Timeline, lost_append, order, remarks,
+    Assessed, Assessment, Evidence, Fact, Ledger, Seen, Sign, Span, Timeline, order, remarks,
     run_health,
 };
 
@@ -105,7 +105,6 @@ impl<'a> Case<'a> {
         for Shown { anomaly, .. } in &mut all {
             remarks::compare_with_leaders(anomaly, history, events);
             Caveats(caveats).add_hints(anomaly, &history.operations);
-            lost_append::retitle(anomaly, &history.operations);
         }
         order::sort(&mut all, history, events);
         order::put_known_last(&mut all, self.is_known);
@@ -228,7 +227,7 @@ fn incidents(shown: &[Shown], judged: &[Judged], open_doubts: Vec<Incident>) -> 
         all.extend(failures.iter().map(|position| &judged[*position]).map(
             |failure| match failure.seen.proof {
                 Proof::OfCheck => failure.incident(failure.explanation()),
-                _ => failure.incident(anomaly.explanation.clone()),
+                _ => Incident { extent: anomaly.extent, ..failure.incident(anomaly.explanation.clone()) },
             },
         ));
     }

@@ -3,6 +3,7 @@
 //! Nothing that is added here is dropped. The judge gives each occurrence its [`Standing`], and an incident has the worst of
 //! them.
 
+use checker::Extent;
 use checker::symptom::Symptom;
 use history::{Nanos, NodeId};
 use internal::lists::Order;
@@ -161,6 +162,9 @@ pub struct Incident {
     /// The operation of that occurrence, by the index of its invocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<u64>,
+    /// How much of the history has the symptom. Of several checks, the one that has found most.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub extent: Option<Extent>,
     /// The number of all occurrences.
     pub count: u64,
     /// The first ones of each rank, as far as their times are known.
@@ -210,6 +214,7 @@ impl Incident {
             self.operation = other.operation;
         }
 
+        self.extent = self.extent.into_iter().chain(other.extent).max_by_key(|extent| extent.affected);
         self.count += other.count;
         other.occurrences.into_iter().for_each(|next| self.list(next));
     }

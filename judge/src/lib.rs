@@ -19,7 +19,6 @@ pub mod excuses;
 mod harm;
 pub mod incident;
 pub mod ledger;
-mod lost_append;
 #[cfg(test)]
 mod made_run;
 pub mod order;

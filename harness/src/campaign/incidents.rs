@@ -111,6 +111,7 @@ fn is_of_new_build(incident: &Incident, entries: &[RunEntry]) -> bool {
 fn with_anomalies(stored: &StoredVerdict) -> Vec<Incident> {
     let of_anomaly = |anomaly: &Anomaly, symptom| Incident {
         id: anomaly.id.clone(),
+        extent: anomaly.extent,
         ..Incident::new(symptom, Standing::Violation, anomaly.explanation.clone())
     };
     let anomalies = &stored.verdict.anomalies;
@@ -149,6 +150,7 @@ fn summary(shown: &Incident, alike: &[&Incident]) -> IncidentSummary {
             Standing::Violation | Standing::Excused(_) => None,
         },
         explanation: shown.explanation.clone(),
+        extent: alike.iter().filter_map(|incident| incident.extent).max_by_key(|extent| extent.affected),
         ..IncidentSummary::default()
     }
 }

@@ -173,3 +173,18 @@ fn failed_recovery_has_the_last_error_and_names_a_flood() {
     assert!(verdict.anomalies[0].explanation.ends_with("timeout."));
     expect_test::expect!["The system stopped serving without a fault: a read and then a write were not successful within 15.0 s after the load. All nodes were running. `read` failed through n1: timeout. The nodes flooded the network with 70,000 messages per operation."].assert_eq(&verdict.reason);
 }
+
+#[test]
+fn partial_check_stays_open_beside_its_violation() {
+    let decide = |doubt: Option<&str>| {
+        let stale = anomaly("", "stale", &[]);
+        let finding = Finding::new("linearizable", 9, vec![stale], doubt.map(str::to_owned));
+        Decision::of_counted(None, Counts { ok: 9, ..Counts::default() }, vec![finding])
+    };
+    let is_open =
+        |decision: &Decision| serde_json::to_string(&decision.ledger).unwrap().contains("undecided");
+
+    let partial = decide(Some("key b is undecided"));
+    assert_eq!(partial.outcome, RunOutcome::Violation);
+    assert!(is_open(&partial) && !is_open(&decide(None)));
+}

@@ -16,8 +16,13 @@ use crate::{Evidence, Span};
 pub(crate) fn conclude(found: &CheckResult, judged: &[Judged]) -> CheckResult {
     let has_anomalies = found.outcome == CheckOutcome::Violation;
     let worst = failures(found, judged).map(|one| one.standing).min_by_key(|standing| standing.rank());
-    let unknown =
-        |examined, note| CheckResult { outcome: CheckOutcome::Unknown, examined, note, ..found.clone() };
+    let unknown = |examined, note| CheckResult {
+        outcome: CheckOutcome::Unknown,
+        is_partial: false,
+        examined,
+        note,
+        ..found.clone()
+    };
 
     match worst {
         Some(Standing::Violation) if !has_anomalies => {
@@ -65,7 +70,7 @@ pub(crate) fn of_check(
 
     // Its failures may have left the rest of it undecided, or be all that it has examined.
     let rest = if drafts.is_empty() { &concluded } else { found };
-    if rest.outcome == CheckOutcome::Unknown {
+    if rest.outcome == CheckOutcome::Unknown || rest.is_partial {
         drafts.extend(undecided(rest, subject()).map(|draft| draft.unless_blocked(block(rest))));
     } else if drafts.is_empty() {
         drafts.push(Entry::shown(subject(), String::new()).into());
