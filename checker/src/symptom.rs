@@ -2,10 +2,12 @@
 //!
 //! Users copy names into their known failures, so a change of the rules that make them needs a step in the changelog.
 
+mod entry;
 mod fields;
 mod line;
 #[cfg(test)]
 mod tests;
+mod thread;
 mod variable;
 
 use std::cmp::Ordering;
@@ -13,7 +15,8 @@ use std::hash::{Hash, Hasher};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::line::{LINE_CHARS, name_of_line, quoted_line};
+pub use self::entry::{name_of_entry, quoted_line, with_details, with_earlier};
+pub use self::line::{LINE_CHARS, name_of_line};
 pub use self::variable::without_generated;
 pub use self::variable::without_ids;
 use crate::Anomaly;
@@ -24,9 +27,6 @@ use crate::verdict::{LOST_WRITE, title};
 pub(crate) const FIRST_FAILURE: &str = "Its first failure was `";
 pub(crate) const LOG_SAYS: &str = "Its log says: ";
 pub(crate) const LOGGED: &str = "logged a forbidden line: ";
-
-/// The line of a panic contains one of these.
-const MARKS: [&str; 6] = ["panic", "fatal", "assert", "exception", "sanitizer", "error:"];
 
 /// The kinds that only an upgrade has. They are named after the last line of the job, and after the function.
 pub const MIGRATION_FAILED: &str = "migration-failed";
@@ -43,7 +43,7 @@ pub struct Symptom {
     /// Empty if the kind says it all.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub title: String,
-    /// The whole name of the failed test, the message of the line or the panic, or else the status of a crash.
+    /// The whole name of the failed test, the message of a line, the last words of a process, or else the status of its crash.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
     /// Empty unless a campaign has stored only a part of what identifies it. Its whole name then has the words of one of these texts.
@@ -95,16 +95,12 @@ impl Symptom {
 
     /// That of a forbidden line.
     pub fn of_line(line: &str) -> Self {
-        Self { name: name_of_line(line), ..Self::of_kind("forbidden-log") }
+        Self::of_entry("forbidden-log", line)
     }
 
-    /// The symptom of a failure that a line explains. It has no name without a panic: the last line of a log is another one each
-    /// time.
-    pub fn of_panic(kind: &str, line: &str) -> Self {
-        let lower = line.to_ascii_lowercase();
-        let is_panic = MARKS.iter().any(|mark| lower.contains(mark));
-        let name = if is_panic { name_of_line(line) } else { String::new() };
-        Self { name, ..Self::of_kind(kind) }
+    /// That of a failure which an entry of a log names: a panic, or the last words of a process.
+    pub fn of_entry(kind: &str, entry: &str) -> Self {
+        Self { name: name_of_entry(entry), ..Self::of_kind(kind) }
     }
 
     /// Whether it stands for the failed tests that the list of an execution may lack.
@@ -146,7 +142,8 @@ impl Symptom {
 
 /// Whether anomalies of this kind can have a [`Symptom::name`].
 pub fn can_have_name(kind: &str) -> bool {
-    matches!(kind, "crash" | "forbidden-log") || covers(crate::commands::FAILED, kind)
+    matches!(kind, "crash" | "restart-failed" | "forbidden-log" | "panic")
+        || covers(crate::commands::FAILED, kind)
 }
 
 /// The test in a line `NAME: MESSAGE`. A panic of Go has no name but its message.

@@ -67,7 +67,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
         let mut secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
         secrets.extend(passed.iter().flat_map(NodeVariable::secrets));
 
-        let unrecorded = judge::Unrecorded::default().with_secrets(&secrets);
+        let unrecorded = perform::search_killed_run(paths).with_secrets(&secrets);
         let checked = judge::with_progress(&Progress::new(), Budget::default(), |budget| {
             judge::run_as(paths, None, budget, &unrecorded)
         });
@@ -77,7 +77,7 @@ fn of_run(paths: &RunPaths) -> anyhow::Result<u8> {
         store::redact_directory(&paths.dir, &secrets)?;
         judge::write_verdict(paths, &checked.without(&secrets))?;
         history = secrets.is_empty().then_some(recorded);
-        eprintln!("{:>12} the run did not finish; its history was checked now", "note:");
+        eprintln!("{:>12} the run did not finish; its history and its logs were checked now", "note:");
     }
     let render = if has_verdict { perform::render_report } else { perform::render_first_report };
     for problem in render(paths, history).map_err(usage)? {

@@ -23,7 +23,7 @@ use serde::Serialize;
 
 use self::assumed_state::AssumedValue;
 use self::input::Input;
-use crate::judge::{self, Unrecorded, missing_faults};
+use crate::judge::{self, missing_faults};
 
 pub use alternatives::AlternativeVerdict;
 pub use detection::model_to_follow;
@@ -146,7 +146,8 @@ pub fn files(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::R
     if let [path] = paths
         && let Some(run) = run_of(path).filter(|_| reading.says_nothing())
     {
-        let (judged, _) = judge::run_as(&run, reading.consistency, budget, &Unrecorded::default())?;
+        let (judged, _) =
+            judge::run_as(&run, reading.consistency, budget, &crate::perform::search_killed_run(&run))?;
         return Ok(CheckReport {
             run: Some(run),
             verdict: judged.verdict,

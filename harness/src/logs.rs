@@ -2,8 +2,15 @@
 //!
 //! Logs can have hundreds of megabytes, so they are read in blocks.
 
+pub(crate) mod aborts;
+pub(crate) mod arrivals;
 pub(crate) mod cause;
+pub(crate) mod crash_lines;
+pub(crate) mod entry;
 mod escapes;
+mod frames;
+pub(crate) mod last_words;
+pub(crate) mod sanitizer;
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -18,6 +25,9 @@ use internal::text::shortened;
 use memchr::memchr_iter;
 
 pub(crate) use self::escapes::{plain, without_escapes};
+
+/// The folder of a run with the lines that are not in the nodes' own files any more.
+pub(crate) const KEPT_LOGS: &str = "kept-logs";
 
 pub(crate) const BLOCK_BYTES: u64 = 256 << 10;
 /// A longer line is read in parts.
@@ -73,17 +83,6 @@ pub(crate) fn first_found(
     })
 }
 
-/// The line with which a process has most likely explained its exit, if none is a [`cause::cause`]. The order of the logs
-/// decides only between lines of one sort: a program flushes its standard output last, and may log beyond its fatal error.
-pub(crate) fn last_error_or_line(
-    paths: &RunPaths,
-    logs: &[PathBuf],
-    process: Option<usize>,
-) -> Option<Quote> {
-    let sorts = [cause::final_error, cause::error_before_shutdown, cause::final_message, cause::last_line];
-    sorts.into_iter().find_map(|find| first_found(paths, logs, process, find))
-}
-
 /// Appends so many bytes, and the rest of their last line. Returns the number of bytes.
 pub(crate) fn read_lines(input: &mut BufReader<File>, bytes: u64, block: &mut Vec<u8>) -> io::Result<usize> {
     let mut read = input.take(bytes).read_to_end(block)?;
@@ -91,6 +90,12 @@ pub(crate) fn read_lines(input: &mut BufReader<File>, bytes: u64, block: &mut Ve
         read += input.take(LINE_LIMIT_BYTES).read_until(b'\n', block)?;
     }
     Ok(read)
+}
+
+/// How many lines begin within so many bytes at the start of a log.
+pub(crate) fn lines_within(log: &Path, bytes: u64) -> usize {
+    File::open(log)
+        .map_or(0, |file| BufReader::new(file.take(bytes)).split(b'\n').map_while(Result::ok).count())
 }
 
 /// The last of some lines of a log as they are shown, after the number of all lines before them.
@@ -124,9 +129,10 @@ fn last_whole_lines(log: &Path, wanted: Range<usize>) -> (usize, Vec<String>) {
     (skipped, text.lines().take(wanted.end - before).skip(skipped - before).map(kept).collect())
 }
 
-/// As much of a line as its symptom can need.
-pub(crate) fn kept(line: &str) -> String {
-    shortened(line.trim_end(), checker::symptom::LINE_CHARS)
+/// As much of each line of an entry as its symptom can need.
+pub(crate) fn kept(text: &str) -> String {
+    Vec::from_iter(text.lines().map(|line| shortened(line.trim_end(), checker::symptom::LINE_CHARS)))
+        .join("\n")
 }
 
 /// The beginning of a line.

@@ -2,6 +2,7 @@
 //!
 //! After an error everything that was recorded is kept, checked as far as possible, and reported.
 
+mod killed_logs;
 mod log_sources;
 pub(crate) mod private_values;
 mod record;
@@ -31,6 +32,7 @@ use crate::run::execute;
 use crate::store::{self, OpenRun, redact};
 use crate::{crash_test, exit, interrupts, print};
 
+pub use self::killed_logs::unrecorded as search_killed_run;
 pub(crate) use self::log_sources::secrets as stored_secrets;
 pub use self::log_sources::{
     described as described_target, node_env, nodes as stored_nodes, render as render_report,

@@ -79,6 +79,19 @@ pub enum Caveat {
         /// The line number, counted from 1.
         line: u64,
     },
+    /// What a process wrote as it died, or before the run gave up waiting for its restart. It is found when a run is judged.
+    LastWords {
+        /// The time of the exit, or of the failed restart.
+        time: Nanos,
+        /// The name of the node.
+        node: NodeId,
+        /// The log.
+        file: String,
+        /// The line number, counted from 1.
+        line: u64,
+        /// The line, shortened. Further lines have its exceptions and its first frame.
+        text: String,
+    },
     /// A log has a failure that is no [forbidden line](crate::RunEvent::ForbiddenLog), or whose meaning depends on the faults.
     Logged {
         /// The name of the node.
@@ -200,12 +213,14 @@ pub enum Caveat {
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum LineSort {
-    /// They are forbidden, and were written during a fault that the node need not survive.
+    /// They are forbidden or begin a panic, and were written during a fault that the node need not survive.
     DuringFault,
     /// A child process died of `SIGABRT`, which its manager may have sent.
     Abort,
     /// They begin a panic that the description neither forbids nor allows.
     Panic,
+    /// They would be a failure, but have a string of `allowed_log`.
+    Allowed,
 }
 
 /// A kind of fault with which the system was not tested.

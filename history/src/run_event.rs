@@ -129,7 +129,7 @@ pub enum RunEvent {
         file: String,
         /// The line number, counted from 1.
         line: u64,
-        /// The line, shortened.
+        /// The line, shortened. Further lines have the exceptions below it, and their first frame.
         text: String,
     },
     /// The program of a node broke the protocol by which the nodes talk. Recorded once for each kind of mistake.

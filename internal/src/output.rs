@@ -3,6 +3,7 @@
 //! All processes of a node append to the same logs. For each exit, `stderr.exits` has a line with the length of `stderr.log` at that
 //! time, in lines and in bytes. Readers use the lines, because removing secrets changes the number of bytes.
 //! `stderr.stacks` has the same for the time at which the node was asked for its stacks.
+//! `stderr.tolerated` exists if the node was ever allowed to fail. Only the running test knows when.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom, Write};
@@ -11,6 +12,7 @@ use std::path::Path;
 
 const EXTENSION: &str = "exits";
 const STACKS_EXTENSION: &str = "stacks";
+const TOLERATED_EXTENSION: &str = "tolerated";
 const BLOCK_BYTES: usize = 64 << 10;
 
 /// Notes that a process that wrote to a log has ended.
@@ -21,6 +23,15 @@ pub fn mark_exit(log: &Path) -> io::Result<()> {
 /// Notes that the rest of a log is the response to a signal for stacks, and so says nothing about an earlier failure.
 pub fn mark_stacks(log: &Path) -> io::Result<()> {
     mark(log, STACKS_EXTENSION)
+}
+
+/// Notes that some lines of a log are tolerated.
+pub fn mark_tolerance(log: &Path) -> io::Result<()> {
+    File::create(log.with_extension(TOLERATED_EXTENSION)).map(drop)
+}
+
+pub fn has_tolerance(log: &Path) -> bool {
+    log.with_extension(TOLERATED_EXTENSION).exists()
 }
 
 fn mark(log: &Path, extension: &str) -> io::Result<()> {

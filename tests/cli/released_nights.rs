@@ -71,7 +71,7 @@ fn reopened(dir: &Folder, code: i32) -> [Summary; 2] {
         let text = dir.read(&format!("{out}/summary.json"));
         let again: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(statuses(&again), statuses(&written));
-        assert_eq!(again["schema"], 2);
+        assert_eq!(again["schema"], formats::campaign::SCHEMA);
         for deleted in ["--nemesis", "short_name", "\"exact\"", "gap_ms", "\"p99_ms\""] {
             assert!(!text.contains(deleted), "{deleted}: {text}");
         }
@@ -131,8 +131,8 @@ fn changed_plan_of_a_release_and_a_later_format_are_refused() {
         ("plan.jsonl", "campaign merge night"),
         ("summary.json", "compare night night"),
     ] {
-        dir.write(&format!("night/{file}"), "{\"schema\":3}\n");
-        assert_has(&dir.run(2, line), &[file, "has format 3", "use a later version"]);
+        dir.write(&format!("night/{file}"), "{\"schema\":4}\n");
+        assert_has(&dir.run(2, line), &[file, "has format 4", "use a later version"]);
     }
 }
 

@@ -93,6 +93,18 @@ fn pattern_without_a_file_is_named() {
 }
 
 #[test]
+fn file_of_a_sanitizer_is_searched_and_is_not_missed_after_a_clean_run() {
+    let script = r#"export UBSAN_OPTIONS=log_path=ubsan
+        [ -z "$BUG" ] || echo 'kv.c:7:9: runtime error: division by zero' >ubsan.$$"#;
+    let dir = server_after(script, "logs = ['{dir}/ubsan.*']");
+    let run = "run kv.toml --time-limit 1s --extend 0 --rate 50 --faults none";
+
+    dir.judged(RunOutcome::Valid, run);
+    dir.judged(RunOutcome::Violation, &format!("{run} --node-env BUG=1"));
+    assert_eq!(forbidden_lines(&dir), ["kv.c:7:9: runtime error: division by zero"]);
+}
+
+#[test]
 fn line_without_a_timestamp_is_placed_where_it_arrived() {
     let script = r#"echo early; (await_load; sleep 1; echo late | tee own.log) &"#;
     let dir = server_after(script, "logs = ['{dir}/own.log']");

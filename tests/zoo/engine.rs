@@ -16,10 +16,7 @@ const DIFFERENCES: [(&str, &str); 6] = [
     ("is process 1", "a stated limit"),
     ("names of localhost", "Docker's lines: libnetwork/etchosts in moby"),
     ("owner of /etc", "a stated limit"),
-    (
-        "variables",
-        "Podman adds `container` and `TERM`; ANTITHESIS_STOP_FAULTS and PYTHONUNBUFFERED are documented",
-    ),
+    ("variables", "Podman adds `container` and `TERM`; those that shakedown adds are documented"),
 ];
 
 /// A machine with `redis.tar` and the probe, and what that prints in a node.

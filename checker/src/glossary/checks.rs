@@ -9,7 +9,7 @@ pub const RUN_CHECKS: &[CheckEntry] = &[
         rule: "No node exits unexpectedly, loses a child process by a fatal signal, or fails to restart. \
                Some faults and the key `restart` excuse exits. A node that cannot reach all nodes of its role, and of the \
                roles that it needs, may stay unresponsive until all faults are healed. The exits of one node \
-               with the same panic count as one anomaly.",
+               with the same last words count as one anomaly.",
     },
     CheckEntry {
         name: "forbidden-log",

@@ -1,4 +1,4 @@
-//! Finds the message and the error among the fields of a log line, in JSON and in logfmt.
+//! Finds the message, the error and the place in the source among the fields of a log line, in JSON and in logfmt.
 //!
 //! A line without such fields is all message. Other fields are dropped only where the form of the line shows that they are no
 //! part of the message, so that two messages never become one.
@@ -28,6 +28,16 @@ const ERRORS: [&str; 12] = [
     "thrown",
     "@x",
 ];
+/// What has failed, and why. They tell apart the lines of one message such as `Invariant failure`.
+const CONDITIONS: [&str; 6] = ["expr", "expression", "assertion", "condition", "invariant", "reason"];
+/// These name a file of the source, unless it is one of the data.
+const FILES: [&str; 8] =
+    ["file", "filename", "caller", "source", "src", "location", "@caller", "log.origin.file.name"];
+const FUNCTIONS: [&str; 4] = ["func", "function", "funcname", "func_name"];
+const SOURCE_ENDINGS: [&str; 19] = [
+    "c", "cc", "cpp", "cxx", "h", "hh", "hpp", "go", "rs", "py", "java", "kt", "scala", "js", "ts", "rb",
+    "cs", "erl", "ex",
+];
 /// Where `tracing` and MongoDB have their fields.
 const CONTAINERS: [&str; 2] = ["fields", "attr"];
 /// What tells errors apart that are objects.
@@ -47,12 +57,24 @@ const PARTS_OF_ERRORS: [&str; 11] = [
 /// How many braces of a line are tried as the start of its JSON.
 const MOST_STARTS: usize = 4;
 
-/// The text of a line outside its fields, then its message, then its errors.
-pub(super) fn message_in(line: &str) -> String {
-    let Some(Fields { text, fields }) = of_json(line).or_else(|| of_logfmt(line)) else {
-        return line.to_owned();
+pub(super) struct Message {
+    /// The text of a line outside its fields, then its message, its errors, and its place.
+    pub(super) text: String,
+    /// The number by which MongoDB knows an assertion. Unlike other numbers, it is the same each time.
+    pub(super) number: Option<u64>,
+}
+
+pub(super) fn message_in(line: &str) -> Message {
+    let Some(found) = of_json(line).or_else(|| of_logfmt(line)) else {
+        return Message { text: line.to_owned(), number: None };
     };
 
+    let is_assertion = found.fields.iter().any(|(name, value)| name == "c" && value == "ASSERT");
+    let number = found.fields.iter().find(|(name, _)| name == "msgid").and_then(|(_, value)| value.as_u64());
+    Message { text: text_of(line, &found), number: number.filter(|_| is_assertion) }
+}
+
+fn text_of(line: &str, Fields { text, fields }: &Fields) -> String {
     let is_present = |names: &&[&str]| fields.iter().any(|(name, _)| is_among(name, names));
     let messages = [&MESSAGES[..], &[EVENT]].into_iter().find(is_present).unwrap_or(&DESCRIPTIONS);
     let values =
@@ -65,7 +87,30 @@ pub(super) fn message_in(line: &str) -> String {
     if parts.is_empty() && !text.contains(char::is_alphabetic) {
         return line.to_owned();
     }
-    format!("{} {}", text.trim(), parts.join(": "))
+    parts.extend(values(&CONDITIONS).filter(|part| !part.is_empty()));
+
+    let places = Vec::from_iter(fields.iter().flat_map(|(name, value)| place_in(name, value)));
+    let place = if places.is_empty() { String::new() } else { format!(" ({})", places.join(", ")) };
+    format!("{} {}{place}", text.trim(), parts.join(": "))
+}
+
+/// The file and the function that a field names, without folders and the line. slog and Bunyan have both in an object.
+fn place_in(name: &str, value: &Value) -> Vec<String> {
+    let last_part = |text: &str| text.rsplit('/').next().unwrap_or_default().to_owned();
+    match value {
+        Value::Object(fields) if is_among(name, &FILES) => {
+            fields.iter().flat_map(|(name, value)| place_in(name, value)).collect()
+        }
+        Value::String(function) if is_among(name, &FUNCTIONS) && !function.is_empty() => {
+            vec![last_part(function)]
+        }
+        Value::String(path) if is_among(name, &FILES) => {
+            let file = last_part(path.split(':').next().unwrap_or_default());
+            let is_source = file.rsplit_once('.').is_some_and(|(_, ending)| SOURCE_ENDINGS.contains(&ending));
+            Vec::from_iter(is_source.then_some(file))
+        }
+        _ => Vec::new(),
+    }
 }
 
 struct Fields {

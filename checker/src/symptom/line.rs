@@ -2,7 +2,8 @@
 
 use internal::text::shortened;
 
-use super::fields::message_in;
+use super::fields::{Message, message_in};
+use super::thread::without_thread;
 use super::variable::without_variables;
 use crate::assertions::fnv1a;
 
@@ -21,29 +22,32 @@ const LEVELS: [&str; 14] = [
 ];
 
 pub fn name_of_line(line: &str) -> String {
-    let message = without_variables(&message_in(line));
-    let name = without_header(&message);
+    let Message { text, number } = message_in(line);
+    let mut name = without_thread(without_header(&without_variables(&text)));
+    name.extend(number.map(|number| format!(" ({number})")));
+
     if name.chars().nth(NAME_CHARS).is_none() {
-        return name.to_owned();
+        return name;
     }
-    format!("{} {:08x}", shortened(name, NAME_CHARS), fnv1a(&shortened(name, HASHED_CHARS)))
+    format!("{} {:08x}", shortened(&name, NAME_CHARS), fnv1a(&shortened(&name, HASHED_CHARS)))
 }
 
 /// A line for a sentence. If its beginning lacks the message, that follows.
-pub fn quoted_line(line: &str) -> String {
+pub(super) fn quoted(line: &str) -> String {
     let beginning = shortened(line, QUOTED_CHARS);
-    let message = message_in(line);
+    let message = message_in(line).text;
     if beginning == line || message == line {
         return beginning;
     }
     format!("{beginning} {}", shortened(message.trim(), QUOTED_CHARS))
 }
 
+pub(super) fn is_level(word: &str) -> bool {
+    LEVELS.contains(&&*word.trim_matches(|c: char| !c.is_alphabetic()).to_lowercase())
+}
+
 /// Without the time and the process at its start, and without the thread before its level.
 fn without_header(message: &str) -> &str {
-    let is_level =
-        |word: &str| LEVELS.contains(&&*word.trim_matches(|c: char| !c.is_alphabetic()).to_lowercase());
-
     // Redis writes the role of a node after its pid, and klog the level before the date.
     let is_stamp = |word: &str| word.contains('#') && word.matches(char::is_alphabetic).count() <= 1;
 

@@ -109,6 +109,8 @@ fn different_messages_have_different_names() {
         ("crc32 mismatch", "sha256 mismatch"),
         ("Http2ConnectionException", "Http2StreamException"),
         ("[raft] failed", "[storage] failed"),
+        ("ERROR [raft] failed", "ERROR [storage] failed"),
+        ("ERROR [pool] failed", "ERROR [worker] failed"),
         (r#"assertion "a > b" failed"#, r#"assertion "a < b" failed"#),
         (
             r#"ERROR peer said {"code":"FULL","message":"no"}"#,
@@ -153,10 +155,28 @@ fn name_of_a_test_loses_only_generated_parts() {
 }
 
 #[test]
-fn crash_is_named_only_after_a_panic() {
-    let name = |line| Symptom::of_panic("crash", line).name;
-    assert_eq!(name("10:02:03 panic: index 12 is out of range"), "panic: index # is out of range");
-    assert_eq!(name("became follower"), "");
+fn fields_that_name_a_place_count_without_its_line() {
+    let name =
+        |fields: &str| name_of_line(&format!(r#"{{"c":"ASSERT","msg":"failed","attr":{{{fields}}}}}"#));
+    for (fields, expected) in [
+        (r#""expr":"a <= b","file":"src/repl/log.cpp","line":7"#, "failed: a <= b (log.cpp)"),
+        (r#""msgid":40507"#, "failed (40507)"),
+        (r#""reason":"torn page 7","file":"/data/7.sst""#, "failed: torn page #"),
+        (
+            r#""source":{"file":"/src/log.go","function":"a.org/kv.Flush","line":7}"#,
+            "failed (log.go, kv.Flush)",
+        ),
+    ] {
+        assert_eq!(name(fields), expected);
+    }
+}
+
+#[test]
+fn entry_is_named_with_its_exceptions_and_its_frame() {
+    let entry = with_details("10:02:03 ERROR task 7 failed", &["KeyError: 'k7'"], Some("kv.decode_v2"));
+
+    assert_eq!(name_of_entry(&entry), "ERROR task # failed; KeyError: # in kv.decode_v2");
+    assert_eq!(quoted_line(&entry), "10:02:03 ERROR task 7 failed; KeyError: 'k7' in kv.decode_v2");
 }
 
 proptest! {

@@ -126,11 +126,24 @@ impl Past {
             let has_build = |build: Build| bug.build.change_of_build(&build) == Change::Nothing;
 
             for (at, recorded) in bug.symptoms.iter().enumerate().filter(|(_, one)| !one.outline.is_empty()) {
-                let is_whole_kind = recorded.name.is_empty() && recorded.outline.contains(&String::new());
+                let is_blank = recorded.outline.contains(&String::new());
+                let is_whole_kind = recorded.name.is_empty() && is_blank;
+
+                // A status alone fits every crash. So only one where the bug has appeared takes its place.
+                let is_status = is_blank && !is_whole_kind && recorded.kind == "crash";
+                let is_in_place = |symptom: &Symptom| {
+                    let mut own = found.iter().filter(|one| one.symptom == *symptom);
+                    own.any(|one| one.cell().name == bug.cell || bug.is_repeated_by(&one.row.planned))
+                };
 
                 for &found in distinct.iter().filter(|one| one.cell().target == bug.target) {
                     let Some(likeness) = likeness(recorded, &found.symptom) else { continue };
-                    let is_certain = is_whole_kind || found.row.build(plan.commit()).is_some_and(has_build);
+                    if is_status && *recorded != found.symptom && !is_in_place(&found.symptom) {
+                        continue;
+                    }
+
+                    let is_of_build = !is_status && found.row.build(plan.commit()).is_some_and(has_build);
+                    let is_certain = is_whole_kind || is_of_build;
                     all.push(Fit { likeness, place: (number, at), found, is_certain });
                 }
             }

@@ -21,7 +21,7 @@ use super::symptom::{IncidentSummary, Symptom, is_same};
 use crate::text::{commit, fault_name, plural, prefixed};
 
 /// The format of plans, results and summaries.
-pub const SCHEMA: u32 = 2;
+pub const SCHEMA: u32 = 3;
 
 /// The `kind` of a known failure begins with this if the entry also accepts it as a regression.
 const REGRESSION: &str = "regression:";

@@ -3,6 +3,7 @@
 //! All other code knows only the present form. A conversion changes no status, bug or id, and writes no file. Format 1 stands for
 //! seven releases, so its conversion depends on what a file has and lacks. Later formats are told apart by their numbers.
 
+mod causes;
 mod known;
 mod options;
 mod record;
@@ -25,12 +26,17 @@ const LIMIT_MIB: u64 = 256;
 
 /// The header and the runs of the text of `plan.jsonl`. The digest stays that of this text.
 pub fn open_plan(text: &str) -> Result<(PlanHeader, Vec<PlannedRun>), ReadError> {
-    if is_first_format(first_line(text))? {
+    let format = format_of(first_line(text))?;
+    if format == 1 {
         return first_plan(text, &[]);
     }
 
+    let mut header: PlanHeader = parsed(first_line(text))?;
+    if format == 2 {
+        causes::convert_record(&mut header.past, &[]);
+    }
     let runs = text.lines().skip(1).map(parsed).collect::<Result<_, _>>()?;
-    Ok((parsed(first_line(text))?, runs))
+    Ok((PlanHeader { schema: SCHEMA, ..header }, runs))
 }
 
 /// The results in the directory of a campaign, in the order in which the runs ended.
@@ -51,7 +57,7 @@ pub fn read_results_of(
         results.extend(results_in(directory)?);
     }
 
-    if is_first_format(first_line(plan))? {
+    if format_of(first_line(plan))? == 1 {
         *header = first_plan(plan, &results)?.0;
     }
     Ok(results.into_iter().map(|(result, _)| result).collect())
@@ -69,10 +75,24 @@ pub fn read_summary(path: &Path) -> Result<Summary, ReadError> {
 
 /// The text of `summary.json`.
 pub fn open_summary(text: &str) -> Result<Summary, ReadError> {
-    if !is_first_format(text)? {
-        return parsed(text);
-    }
+    let mut summary = match format_of(text)? {
+        1 => first_summary(text)?,
+        2 => parsed(text)?,
+        _ => return parsed(text),
+    };
 
+    let compared = summary.comparison.iter_mut().flat_map(|comparison| &mut comparison.runs);
+    for result in summary.runs.iter_mut().chain(compared).flat_map(|row| &mut row.result) {
+        result.schema = SCHEMA;
+        causes::convert_result(result);
+    }
+    causes::convert_record(&mut summary.plan.past, &summary.runs);
+
+    summary.plan.schema = SCHEMA;
+    Ok(Summary { schema: SCHEMA, ..summary })
+}
+
+fn first_summary(text: &str) -> Result<Summary, ReadError> {
     let mut file: Value = parsed(text)?;
     let mut entries = Entries::take(file.get_mut("plan"));
     let mut summary = Summary::deserialize(&file).map_err(invalid)?;
@@ -94,8 +114,7 @@ pub fn open_summary(text: &str) -> Result<Summary, ReadError> {
     if let Some(comparison) = comparison.as_mut().filter(|own| own.symptoms.is_empty()) {
         comparison.symptoms = SymptomAge::all(plan, runs.iter().chain(&comparison.runs));
     }
-    plan.schema = SCHEMA;
-    Ok(Summary { schema: SCHEMA, ..summary })
+    Ok(summary)
 }
 
 /// A result, and its line if that has format 1.
@@ -111,15 +130,18 @@ fn results_in(directory: &Path) -> Result<Vec<StoredResult>, ReadError> {
 
     let result = |line: &[u8]| {
         let line = std::str::from_utf8(line).map_err(invalid)?;
-        let is_old = is_first_format(line)?;
+        let format = format_of(line)?;
         let mut result = parsed(line)?;
-        if !is_old {
-            return Ok((result, Value::Null));
-        }
 
-        let stored = parsed(line)?;
-        result::convert(&mut result, &stored, Some(directory));
-        Ok((result, stored))
+        let mut stored = Value::Null;
+        if format == 1 {
+            stored = parsed(line)?;
+            result::convert(&mut result, &stored, Some(directory));
+        }
+        if format <= 2 {
+            causes::convert_result(&mut result);
+        }
+        Ok((RunResult { schema: SCHEMA, ..result }, stored))
     };
 
     // The last line is incomplete if the disk was full or the machine failed.
@@ -149,6 +171,7 @@ fn first_plan(text: &str, results: &[StoredResult]) -> Result<(PlanHeader, Vec<P
         row.status = Status::of(&header, &row.planned, row.result.as_ref());
     }
     record::convert_of_plan(&mut header, &stored, &rows, entries.renamed_cells());
+    causes::convert_record(&mut header.past, &rows);
     Ok((PlanHeader { schema: SCHEMA, ..header }, runs))
 }
 
@@ -165,16 +188,16 @@ fn rows(header: &PlanHeader, runs: &[PlannedRun], results: &[StoredResult]) -> V
     ended.chain(runs.iter().map(|run| row(run.clone(), None))).collect()
 }
 
-/// Whether a JSON object has format 1, in which results have no number. A format after the present one is an error.
-fn is_first_format(text: &str) -> Result<bool, ReadError> {
+/// The format of a JSON object. Results of format 1 have no number. A format after the present one is an error.
+fn format_of(text: &str) -> Result<u32, ReadError> {
     #[derive(Deserialize)]
     struct Numbered {
         schema: Option<u32>,
     }
 
     match parsed::<Numbered>(text)?.schema {
-        None | Some(1) => Ok(true),
-        Some(SCHEMA) => Ok(false),
+        None => Ok(1),
+        Some(known @ 1..=SCHEMA) => Ok(known),
         Some(other) => Err(ReadError(format!(
             "it has format {other}, and this version of shakedown reads 1 to {SCHEMA}; use a later version"
         ))),

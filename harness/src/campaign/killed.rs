@@ -97,8 +97,8 @@ fn is_quotable(paths: &RunPaths) -> bool {
 
 /// The result of a run with a violation that cannot get its report here. It has only words of shakedown's own.
 fn kinds_only(campaign: &Path, header: &PlanHeader, run: &PlannedRun, folder: PathBuf) -> Option<RunResult> {
-    let judged =
-        judge::run_as(&RunPaths::new(folder), None, &Budget::default(), &judge::Unrecorded::default());
+    let paths = RunPaths::new(folder);
+    let judged = judge::run_as(&paths, None, &Budget::default(), &perform::search_killed_run(&paths));
     let judge::RunVerdict { verdict, incidents, .. } = judged.ok()?.0;
 
     // Without its name, a known failure would look like another bug.

@@ -62,6 +62,21 @@ struct StartedNode {
     variables: Vec<(String, String)>,
 }
 
+/// The first frame of a backtrace tells two bugs with one message apart. What the user or the image has set decides.
+fn ask_for_backtraces(variables: &mut BTreeMap<String, String>, container: Option<&Container>) {
+    let given = |name: &str| variables.get(name).or_else(|| container?.environment.get(name)).cloned();
+    let is_set_for_rust = given("RUST_BACKTRACE").or(given("RUST_LIB_BACKTRACE")).is_some();
+    let options = given("UBSAN_OPTIONS").map(|options| format!(":{options}")).unwrap_or_default();
+
+    // Later options replace earlier ones.
+    variables.insert("UBSAN_OPTIONS".to_owned(), format!("print_stacktrace=1{options}"));
+    if !is_set_for_rust {
+        variables.insert("RUST_BACKTRACE".to_owned(), "1".to_owned());
+        // Otherwise each error value would capture one, which slows a server down.
+        variables.insert("RUST_LIB_BACKTRACE".to_owned(), "0".to_owned());
+    }
+}
+
 impl Launcher {
     /// Opens each executable once, so that a new build during the run does not change the nodes.
     pub(super) async fn open(
@@ -162,6 +177,10 @@ impl Launcher {
             is_piped: started.is_piped,
             ..SpawnCommand::new(started.executable, self.arguments_with(started, launch))
         })
+    }
+
+    pub(super) fn directory(&self, launch: &Launch) -> PathBuf {
+        self.directory_with(&self.nodes[&launch.node], launch)
     }
 
     /// The working directory.
@@ -352,6 +371,7 @@ impl Launcher {
         all.extend(started.variables.clone());
         all.extend(self.command_with(started, launch).env);
         all.extend(self.extra_env.clone());
+        ask_for_backtraces(&mut all, started.server.container().map(Arc::as_ref));
         all.insert(RUN_VARIABLE.to_owned(), self.paths.dir.display().to_string());
         all.into_iter().collect()
     }

@@ -4,13 +4,12 @@
 //!
 //! A log may have tens of megabytes. It is read in [`block_in_place`], or the links and clients on that thread would stand still.
 
-mod aborts;
-pub(crate) mod arrivals;
-mod crash_lines;
 mod exceptions;
-mod sanitizer;
+pub(crate) mod killed;
+mod report_files;
 mod scan;
 mod search;
+mod served;
 mod symptoms;
 
 use std::collections::BTreeSet;
@@ -18,13 +17,14 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use history::{NodeId, RunPaths};
+use internal::lists::distinct;
 use internal::text::count;
 use targets::Server;
 use tokio::task::block_in_place;
 
-pub(crate) use self::search::{KEPT_LOGS, RunLogs};
+pub(crate) use self::search::RunLogs;
 use crate::files;
-use crate::logs::{Quote, by_time, cause, first_found, last_lines, output, plain, shown};
+use crate::logs::{KEPT_LOGS, Quote, by_time, cause, first_found, last_lines, output, plain, shown};
 
 /// The lines that are shown of the beginning, and of the end, of a log.
 const SHOWN_LINES: usize = 5;
@@ -35,18 +35,46 @@ pub(crate) const BUFFERING: &str = "many programs buffer what they print into a 
 fn own(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Vec<(String, PathBuf)> {
     let Some(server) = server.filter(|server| !server.log_patterns().is_empty()) else { return Vec::new() };
     let directory = paths.node(node);
+    let data = directory.join(files::DATA_FOLDERS[0]);
+    let stored = stored_data(&directory);
+
+    // An open file below the mount point would prevent the unmount.
+    let mut logs = server.own_logs(node, &directory, &stored);
+    if stored != data {
+        logs.retain(|(_, log)| log.canonicalize().is_ok_and(|file| !file.starts_with(&data)));
+    }
+    logs
+}
+
+/// Where this process finds the data in the folder of a node.
+fn stored_data(directory: &Path) -> PathBuf {
     let [data, disk] = files::DATA_FOLDERS.map(|folder| directory.join(folder));
 
     // A simulated disk has its files in `disk`. Its mount point looks empty here, or is on another device.
     let device = |folder: &Path| folder.metadata().ok().map(|metadata| metadata.dev());
     let is_mount_point = || device(&data) != device(&disk) || files::entries(&data).is_empty();
-    if !disk.is_dir() || !is_mount_point() {
-        return server.own_logs(node, &directory, &data);
-    }
+    if disk.is_dir() && is_mount_point() { disk } else { data }
+}
 
-    // An open file below the mount point would prevent the unmount.
-    let mut logs = server.own_logs(node, &directory, &disk);
-    logs.retain(|(_, log)| log.canonicalize().is_ok_and(|file| !file.starts_with(&data)));
+/// The files in the folder of a node to which a sanitizer has written a report.
+fn reports(paths: &RunPaths, node: &NodeId) -> Vec<PathBuf> {
+    let directory = paths.node(node);
+    report_files::in_folder(&directory, &stored_data(&directory))
+}
+
+/// All logs that a stored run has of a node.
+pub(crate) fn stored(paths: &RunPaths, node: &NodeId, server: Option<&dyn Server>) -> Vec<PathBuf> {
+    let mut all = distinct(files::entries(&paths.dir.join(KEPT_LOGS).join(&node.0)));
+    all.extend(of_node(paths, node, server));
+    with_further(all, reports(paths, node))
+}
+
+fn with_further(mut logs: Vec<PathBuf>, further: Vec<PathBuf>) -> Vec<PathBuf> {
+    for log in further {
+        if !logs.contains(&log) {
+            logs.push(log);
+        }
+    }
     logs
 }
 

@@ -151,11 +151,16 @@ impl RunCluster {
         }
 
         let has_to_listen = matches!(self.described(node).readiness, Readiness::Listening { .. });
-        self.processes.is_running(node)
+        let is_ready = self.processes.is_running(node)
             && (!has_to_listen || self.listens(node))
             && self.missing_text(node).is_none()
             && self.is_up(node)
-            && self.probe_of(node).is_ready(self.with_present_port(node, self.direct[node])).await
+            && self.probe_of(node).is_ready(self.with_present_port(node, self.direct[node])).await;
+
+        if is_ready {
+            self.logs.note_processes(&self.processes, node);
+        }
+        is_ready
     }
 
     /// The text that a node has to write to a log before it is ready, until it has.

@@ -49,6 +49,7 @@ impl RunCluster {
     /// Forgets the logs and client sessions of earlier starts. Logs in `{data}` are part of a state.
     pub(crate) fn forget_starts(&self) -> anyhow::Result<()> {
         self.clients.end_sessions();
+        self.logs.begin_state();
         self.assertions.iter().try_for_each(|assertions| assertions.forget())?;
 
         for node in &self.nodes {
@@ -56,7 +57,7 @@ impl RunCluster {
             self.launcher.renew_layers(node)?;
 
             let directory = self.paths.node(node);
-            let mut written = self.log_files(node);
+            let mut written = self.logs.present(node);
             written.retain(|log| log.starts_with(&directory) && !log.starts_with(self.stored_data(node)));
             written.extend(["stdout.exits", "stderr.exits"].map(|name| directory.join(name)));
             written.push(self.launches[node].trace.clone());
@@ -75,9 +76,21 @@ impl RunCluster {
 
     /// Starts a node on the data that it has.
     pub(crate) async fn relaunch(&self, node: &NodeId) -> anyhow::Result<()> {
-        self.ready_logs.skip_present(node, &self.log_files(node));
+        self.skip_logs(node);
         self.launcher.set_started(node);
         self.launch_node(node).await
+    }
+
+    fn skip_logs(&self, node: &NodeId) {
+        let logs = self.log_files(node);
+        self.ready_logs.skip_present(node, &logs);
+        self.logs.served.lock().skip_present(node, &logs);
+    }
+
+    /// Notes that a node serves, so that nothing of what it has logged names a crash.
+    pub(crate) fn note_served(&self, node: &NodeId) {
+        self.logs.note_processes(&self.processes, node);
+        self.logs.served.lock().note(node, &self.log_files(node));
     }
 
     /// Whether the first start differs from later ones.
@@ -97,7 +110,7 @@ impl RunCluster {
     /// Repeats the first start, with its arguments and commands, on the data that the nodes have.
     pub(crate) async fn initialize_again(&self) -> anyhow::Result<()> {
         for (node, first) in &self.launches {
-            self.ready_logs.skip_present(node, &self.log_files(node));
+            self.skip_logs(node);
             self.launcher.set_next(first.clone());
         }
         self.initialize().await.map(drop)

@@ -194,6 +194,13 @@ impl RunCluster {
     }
 
     pub(super) async fn launch_node(&self, node: &NodeId) -> anyhow::Result<()> {
+        if let Some(launch) = self.launches.get(node) {
+            self.logs.note_variables(
+                node,
+                &self.launcher.directory(launch),
+                &self.launcher.environment(launch),
+            );
+        }
         self.logs.keep(&self.processes, node).await?;
         self.processes.launch(node).await.with_context(|| format!("cannot start node {node}"))?;
         self.launcher.set_started(node);

@@ -110,6 +110,9 @@ impl<'a> Nodes<'a> {
         for node in self.starting.drain(..) {
             cluster.processes.end_crash(&node);
             cluster.processes.set_restarted(&node);
+            if cluster.processes.is_running(&node) {
+                cluster.note_served(&node);
+            }
         }
         Ok(())
     }

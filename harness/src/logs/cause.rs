@@ -106,12 +106,16 @@ pub(crate) enum Level {
 }
 
 pub(crate) fn level(line: &str) -> Option<Level> {
+    level_word(line)
+        .map(|word| if HARMLESS_LEVELS.contains(&&*word) { Level::Harmless } else { Level::Severe })
+}
+
+/// The level as the line has it, in lower case.
+pub(super) fn level_word(line: &str) -> Option<String> {
     let words = line.split(|letter: char| !letter.is_alphabetic()).filter(|word| !word.is_empty());
-    words.take(LEVEL_WORDS).find_map(|word| match word.to_lowercase().as_str() {
-        word if HARMLESS_LEVELS.contains(&word) => Some(Level::Harmless),
-        word if SEVERE_LEVELS.contains(&word) || FATAL.contains(&word) => Some(Level::Severe),
-        _ => None,
-    })
+    let is_level =
+        |word: &String| HARMLESS_LEVELS.iter().chain(&SEVERE_LEVELS).chain(&FATAL).any(|level| level == word);
+    words.take(LEVEL_WORDS).map(str::to_lowercase).find(is_level)
 }
 
 /// An error that only harmless lines follow, as in an orderly shutdown. It is weaker evidence than a [`cause`].
@@ -172,14 +176,9 @@ pub(crate) fn last_error_or_line(lines: &[String]) -> Option<(usize, String)> {
 }
 
 /// The last line that is not empty.
-pub(crate) fn last_line(lines: &[String]) -> Option<(usize, String)> {
+fn last_line(lines: &[String]) -> Option<(usize, String)> {
     let at = lines.iter().rposition(|line| !line.trim().is_empty())?;
     Some((at + 1, lines[at].clone()))
-}
-
-/// The last line, unless its level is harmless.
-pub(crate) fn final_message(lines: &[String]) -> Option<(usize, String)> {
-    last_line(lines).filter(|(_, line)| level(line) != Some(Level::Harmless))
 }
 
 /// The last line, if it is an error; or else the beginning of a last message such as Rust's `main` prints over several lines.
@@ -195,7 +194,7 @@ pub(crate) fn final_error(lines: &[String]) -> Option<(usize, String)> {
 }
 
 /// Whether a line reports an error, by its level or else by its words.
-fn is_error(line: &str) -> bool {
+pub(super) fn is_error(line: &str) -> bool {
     if let Some(level) = level(line) {
         return level == Level::Severe;
     }

@@ -12,8 +12,8 @@ use targets::{Server, Target};
 
 use super::private_values::PrivateValues;
 use crate::cluster::logs;
-use crate::cluster::logs::arrivals::Arrivals;
 use crate::exit::usage;
+use crate::logs::arrivals::Arrivals;
 use crate::logs::without_escapes;
 use crate::plan::node_env::NodeVariable;
 use crate::plan::{Named, NodeCounts};
@@ -96,8 +96,7 @@ fn log_files(
     server: Option<&dyn Server>,
     arrivals: &Arrivals,
 ) -> Vec<LogFile> {
-    let mut all = distinct(files::entries(&paths.dir.join(logs::KEPT_LOGS).join(&node.0)));
-    all.extend(logs::of_node(paths, node, server));
+    let mut all = logs::stored(paths, node, server);
 
     // Stored runs are often compressed to save space.
     let missing = crate::logs::output(paths, node).into_iter().filter(|log| !log.exists());

@@ -35,6 +35,7 @@ impl Processes {
     pub fn tolerate_failures(&self, node: &NodeId) {
         if let Some(logs) = self.logs_of(node) {
             logs.set_tolerated(true);
+            self.modify(node, |state| state.mark_tolerance());
         }
         self.modify(node, |state| state.tolerated = state.tolerated.or(Some(state.logs().map(length))));
     }
@@ -88,6 +89,12 @@ impl NodeState {
         _ = self.set_age(Age::New);
         self.downgrade = Downgrade::Refused;
         self.tolerated_logs.extend(refusal);
+        self.mark_tolerance();
+    }
+
+    /// The search of a killed run needs the mark. A full disk is reported elsewhere.
+    fn mark_tolerance(&self) {
+        _ = internal::output::mark_tolerance(&self.command.stderr);
     }
 }
 

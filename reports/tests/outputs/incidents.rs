@@ -317,11 +317,58 @@ fn lines_with_one_stored_name_stay_one_bug_on_the_same_build() {
 #[test]
 fn crash_without_a_message_in_the_record_is_no_panic_of_today() {
     let first = released(&[Symptom::of_kind("crash")]);
-    let second = night(Some(&first), &[], &[failed(&[Symptom::of_panic("crash", "panic: new")])]);
+    let second = night(Some(&first), &[], &[failed(&[Symptom::of_entry("crash", "panic: new")])]);
     assert!(news(&second) == [1, 0, 0], "{}", headline(&second));
 
     let exit = Symptom { name: "status 1".into(), ..Symptom::of_kind("crash") };
     assert_eq!(news(&night(Some(&first), &[], &[failed(&[exit])])), [0, 1, 0]);
+}
+
+/// A night of format 2 with one crash.
+fn crashed_in_format_2(name: &str, explanation: &str) -> Summary {
+    let mut result = failed(&[Symptom { name: name.to_owned(), ..Symptom::of_kind("crash") }]);
+    result.anomalies[0].explanation = explanation.to_owned();
+
+    let mut stored = serde_json::to_value(night(None, &[], &[result])).unwrap();
+    stored["schema"] = 2.into();
+    formats::campaign::stored::open_summary(&stored.to_string()).unwrap()
+}
+
+#[test]
+fn stored_crash_keeps_its_id_with_its_cause_and_gives_it_to_no_other_crash() {
+    let quoting = "Node n1 crashed. Its log says: metrics: peer 7 has gone (nodes/n1/stderr.log:3).";
+    let nil = "panic: runtime error: nil pointer dereference";
+
+    for (name, explanation, cause) in [
+        ("exit status 1", quoting, "metrics: peer 9 has gone".to_owned()),
+        ("signal 11", "Node n1 crashed; see its logs in nodes/n1.", "signal 11".to_owned()),
+        (nil, "", format!("{nil}\nin main.export")),
+    ] {
+        let first = crashed_in_format_2(name, explanation);
+        let own = match name.starts_with("signal") {
+            true => Symptom { name: cause, ..Symptom::of_kind("crash") },
+            false => Symptom::of_entry("crash", &cause),
+        };
+        let other = Symptom::of_entry("crash", "the journal has a wrong checksum");
+
+        let alone = night(Some(&first), &[], &[failed(std::slice::from_ref(&other))]);
+        assert_eq!(news(&alone), [1, 0, 0], "{name}");
+        let both = night(Some(&first), &[], &[failed(&[other]), failed(std::slice::from_ref(&own))]);
+        assert_eq!(news(&both), [1, 1, 0], "{name}");
+        assert_eq!(both.plan.past.bug_with("etcd", &own).unwrap().id, first.plan.past.bugs[0].id);
+    }
+}
+
+#[test]
+fn stored_status_without_evidence_goes_to_only_one_crash() {
+    let mut first = crashed_in_format_2("signal 6", "");
+    let build = &mut first.plan.past.bugs[0].build;
+    build.commit = first.plan.date.tomorrow().unwrap().to_string();
+    build.digest = build.commit.clone();
+
+    let crashes = ["the index has no root", "a segment is torn"]
+        .map(|words| failed(&[Symptom::of_entry("crash", words)]));
+    assert_eq!(news(&night(Some(&first), &[], &crashes)), [1, 1, 0]);
 }
 
 #[test]

@@ -194,8 +194,8 @@ pub(super) struct Description {
     /// violation.
     #[serde(default)]
     pub(super) forbidden_log: Vec<String>,
-    /// Strings that mark a log line as harmless, although it contains a forbidden string or reports a crash or a data
-    /// race.
+    /// Strings that mark a log line as harmless, although it contains a forbidden string or reports a panic, a crash or
+    /// a data race.
     #[serde(default)]
     pub(super) allowed_log: Vec<String>,
     /// The consistency level that the system promises for single operations. With `sequential` or a session

@@ -18,7 +18,7 @@ const UPPER_MODULES: [(&str, &[&str]); 13] = [
     ("run", &["plan", "judge", "recorder", "cluster", "load"]),
     ("crash_test", &["plan", "judge", "recorder", "cluster", "load"]),
     ("try_client", &["plan", "recorder", "cluster", "load"]),
-    ("check", &["judge"]),
+    ("check", &["judge", "perform"]),
     ("perform", &["interrupts", "plan", "judge", "cluster", "load", "run", "crash_test"]),
     ("shrink", &["plan"]),
     ("campaign", &["interrupts", "plan", "judge", "recorder", "cluster", "perform"]),

@@ -2,7 +2,7 @@
 
 use checker::assertions::{self, anomaly_kind, covers};
 use checker::commands;
-use checker::symptom::{can_have_name, name_of_line, without_generated};
+use checker::symptom::{name_of_line, without_generated};
 use serde_json::Value;
 
 use crate::campaign::Symptom;
@@ -23,7 +23,7 @@ pub(super) fn convert(symptom: &mut Symptom, stored: &Value) {
 
     symptom.outline = if covers(assertions::FAILED, kind) {
         of_assertion(kind)
-    } else if !can_have_name(kind) {
+    } else if !is_test && !matches!(&**kind, "crash" | "forbidden-log") {
         Vec::from_iter(title.is_empty().then(String::new))
     } else if stored.get("short_name").is_some() {
         let general = without_generated(name);
@@ -39,7 +39,8 @@ pub(super) fn convert(symptom: &mut Symptom, stored: &Value) {
 
 /// The first releases gave no crash a name. Later ones gave none to a crash without a panic, which today has its exit status.
 fn quotes_panic(stored: &Value) -> bool {
-    !Symptom::of_panic("crash", stored["explanation"].as_str().unwrap_or_default()).name.is_empty()
+    let text = stored["explanation"].as_str().unwrap_or_default().to_ascii_lowercase();
+    ["panic", "fatal", "assert", "exception", "sanitizer", "error:"].iter().any(|mark| text.contains(mark))
 }
 
 /// Its kind could have the keys and ids of its message.

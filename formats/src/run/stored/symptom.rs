@@ -3,7 +3,7 @@
 //! The sentences here are frozen copies, and do not follow the present messages.
 
 use checker::Anomaly;
-use checker::symptom::{Symptom, without_generated};
+use checker::symptom::{Symptom, name_of_line, without_generated};
 
 const FIRST_FAILURE: &str = "Its first failure was `";
 const BEFORE_LINE: [&str; 2] = ["Its log says: ", "logged a forbidden line: "];
@@ -12,12 +12,18 @@ const BEFORE_LINE: [&str; 2] = ["Its log says: ", "logged a forbidden line: "];
 pub(super) fn name(anomaly: &Anomaly) -> String {
     let explanation = &anomaly.explanation;
     let name = match anomaly.kind.split(':').next() {
-        Some("crash") => line(explanation).map(|line| Symptom::of_panic("crash", line).name),
+        Some("crash") => line(explanation).filter(|line| is_panic(line)).map(name_of_line),
         Some("forbidden-log") => line(explanation).map(|line| Symptom::of_line(line).name),
         Some("command-failed") => test(explanation).map(without_generated),
         _ => None,
     };
     name.unwrap_or_default()
+}
+
+/// Any other line that these releases quoted could be an arbitrary last one.
+fn is_panic(line: &str) -> bool {
+    let line = line.to_ascii_lowercase();
+    ["panic", "fatal", "assert", "exception", "sanitizer", "error:"].iter().any(|mark| line.contains(mark))
 }
 
 /// A failure is quoted as `NAME: MESSAGE`. A panic of Go has no name but its message.

@@ -11,15 +11,18 @@ use history::Nanos;
 use machine::process::KeptLog;
 use memchr::{memchr, memchr_iter, memrchr};
 
-use super::aborts::{self, Sender};
-use super::crash_lines::{self, CHILD_HINTS, PANICS};
 use super::exceptions::{self, Exceptions};
-use super::sanitizer::{self, Report};
 use super::symptoms::{Line, Symptoms};
 use crate::any_of::AnyOf;
-use crate::logs::cause::Message;
-use crate::logs::{BLOCK_BYTES, plain, read_lines, without_escapes};
+use crate::logs::aborts::{self, Sender};
+use crate::logs::crash_lines::{self, CHILD_HINTS, GO_THROW, PANICS};
+use crate::logs::entry::Entry;
+use crate::logs::{BLOCK_BYTES, plain, read_lines, sanitizer, without_escapes};
 
+/// How many entries can be unfinished at once. The frames of one can have forbidden strings too.
+const MOST_OPEN: usize = 8;
+/// How many allowed lines of a log are recorded. They are only listed, and a server may log one for each request.
+const MOST_ALLOWED: usize = 1000;
 /// A line that is longer than a block is searched in parts, which overlap by so much.
 const OVERLAP_BYTES: usize = 1024;
 /// `ENOSPC` in the words of the C library, Go, Node.js and SQLite.
@@ -29,8 +32,10 @@ const NO_SPACE: [&str; 4] = ["No space left", "no space left", "ENOSPC", "disk i
 pub(super) struct Found {
     pub(super) lines: u64,
     pub(super) forbidden: Symptoms,
-    /// The same during faults that the node need not survive.
+    /// These and panics during faults that the node need not survive.
     pub(super) tolerated: Symptoms,
+    /// Any failures that the description allows.
+    pub(super) allowed: Symptoms,
     /// Other lines that say that a child process has crashed.
     pub(super) child_crashes: Symptoms,
     /// Those that say that one was aborted, perhaps by its manager.
@@ -58,10 +63,18 @@ impl Rules {
             AnyOf::new(&Vec::from_iter(strings.iter().map(|string| plain(string.as_bytes()))))
         };
         Ok(Self {
-            forbidden: any_of(&[forbidden, &sanitizer::HEADERS].concat())?,
+            forbidden: any_of(forbidden)?,
             noteworthy: any_of(
-                &[forbidden, &sanitizer::HEADERS, &CHILD_HINTS, &aborts::HINTS, &PANICS, &exceptions::HINTS]
-                    .concat(),
+                &[
+                    forbidden,
+                    &sanitizer::HINTS,
+                    &CHILD_HINTS,
+                    &aborts::HINTS,
+                    &PANICS,
+                    &[GO_THROW],
+                    &exceptions::HINTS,
+                ]
+                .concat(),
             )?,
             allowed: any_of(allowed)?,
             no_space: any_of(&NO_SPACE)?,
@@ -75,13 +88,15 @@ impl Rules {
             lines: 0,
             forbidden: Symptoms::default(),
             tolerated: Symptoms::default(),
+            allowed: Symptoms::default(),
             child_crashes: Symptoms::default(),
             aborts: Symptoms::with_all_times(),
             panics: Symptoms::default(),
             exceptions: Exceptions::default(),
             no_space: Vec::new(),
         };
-        let mut scan = Scan { rules: self, found, time: now, is_tolerated: false, crash: None, report: None };
+        let mut scan =
+            Scan { rules: self, found, time: now, is_tolerated: false, open: Vec::new(), allowed_lines: 0 };
         let mut block = Vec::new();
         let mut offset = 0;
 
@@ -106,8 +121,7 @@ impl Rules {
             block.drain(..block.len() - unfinished);
         }
 
-        scan.end_report();
-        scan.end_crash();
+        std::mem::take(&mut scan.open).into_iter().for_each(|open| scan.finish(open));
         scan.found.lines += u64::from(!block.is_empty());
         Ok(scan.found)
     }
@@ -119,9 +133,29 @@ struct Scan<'a> {
     /// Of the present block.
     time: Nanos,
     is_tolerated: bool,
-    /// A forbidden line that begins a crash report, until the line with its message.
-    crash: Option<(Message, Line)>,
-    report: Option<Report>,
+    /// The entries to which the next line may belong.
+    open: Vec<Open>,
+    allowed_lines: usize,
+}
+
+struct Open {
+    entry: Entry,
+    sort: Sort,
+    time: Nanos,
+    /// That of its first line.
+    number: u64,
+    is_allowed: bool,
+    is_tolerated: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Sort {
+    Forbidden,
+    ChildCrash,
+    Abort,
+    Panic,
+    /// A panic if goroutines follow.
+    Throw,
 }
 
 impl Scan<'_> {
@@ -144,104 +178,107 @@ impl Scan<'_> {
         self.found.lines += memchr_iter(b'\n', text).count() as u64;
     }
 
-    fn is_in_report(&self) -> bool {
-        self.crash.is_some() || self.report.is_some()
-    }
-
     /// The start of the next line that can matter.
     fn next_line(&self, text: &[u8]) -> Option<usize> {
         if text.is_empty() {
             return None;
         }
-        if self.is_in_report() {
+        if !self.open.is_empty() {
             return Some(0);
         }
 
-        let wanted = if self.is_tolerated { &self.rules.forbidden } else { &self.rules.noteworthy };
-        let found = wanted.find(text)?;
+        let found = self.rules.noteworthy.find(text)?;
         Some(memrchr(b'\n', &text[..found]).map_or(0, |end| end + 1))
     }
 
     fn line(&mut self, bytes: &[u8]) {
-        let is_allowed = self.rules.allowed.is_match(bytes);
-        if is_allowed && !self.is_in_report() {
-            return;
-        }
         let text = String::from_utf8_lossy(bytes);
-        let number = self.found.lines + 1;
+        let is_allowed = self.rules.allowed.is_match(bytes);
+        let is_in_traceback = self.add_to_open(&text, is_allowed);
 
-        if sanitizer::is_header(&text) {
-            self.end_report();
-            let report = Report::begin(self.time, number, &text);
-            match self.is_tolerated && sanitizer::can_be_tolerated(&text) {
-                _ if is_allowed => {}
-                true => self.found.tolerated.add(report.line),
-                false => self.report = Some(report),
-            }
+        let is_report = sanitizer::is_header(&text);
+        if is_in_traceback && !is_report || !self.rules.noteworthy.is_match(bytes) {
             return;
         }
-        if is_allowed && sanitizer::is_detail(&text) {
-            self.report = None;
-        }
-        if self.report.as_mut().is_some_and(|report| report.add(&text)) {
-            self.end_report();
-        }
-
-        if let Some((place, first)) = self.crash.take_if(|(place, _)| place.is(&text)) {
-            if !is_allowed {
-                self.found.forbidden.add(Line {
-                    time: self.time,
-                    number,
-                    text: place.joined(&first.text, &text),
-                });
+        let is_forbidden = is_report || self.rules.forbidden.is_match(bytes);
+        let Some(sort) = is_forbidden.then_some(Sort::Forbidden).or_else(|| sort_of(text.trim())) else {
+            if !is_allowed && !self.is_tolerated {
+                self.note_exception(text.trim());
             }
-        } else if self.crash.is_none() && !is_allowed {
-            let line = Line { time: self.time, number, text: text.trim().to_owned() };
-            match Message::after(&text) {
-                _ if !self.rules.forbidden.is_match(bytes) => self.note(line),
-                _ if self.is_tolerated => self.found.tolerated.add(line),
-                Some(place) => self.crash = Some((place, line)),
-                None => self.found.forbidden.add(line),
-            }
-        }
-    }
+            return;
+        };
 
-    /// Looks at a line that the description does not forbid.
-    fn note(&mut self, line: Line) {
-        if self.is_tolerated {
+        self.allowed_lines += usize::from(is_allowed);
+        if is_allowed && self.allowed_lines > MOST_ALLOWED {
             return;
         }
-
-        let sender = aborts::sender(&line.text);
-        if sender == Some(Sender::Child) || crash_lines::is_child_crash(&line.text) {
-            self.found.child_crashes.add(line);
-        } else if sender == Some(Sender::ChildOrManager) {
-            self.found.aborts.add(line);
-        } else if PANICS.iter().any(|beginning| line.text.contains(beginning)) {
-            self.found.panics.add(line);
-        } else if let Some(class) = exceptions::class_in(&line.text) {
-            let text = line.text.clone();
-            let exception = LoggedException {
-                node: String::new(),
-                file: String::new(),
-                line: line.number,
-                text,
-                times: 1,
-            };
-            self.found.exceptions.add(class, line.time, exception);
-        }
+        let open = Open {
+            entry: Entry::with_exception(&text),
+            sort,
+            time: self.time,
+            number: self.found.lines + 1,
+            is_allowed,
+            is_tolerated: self.is_tolerated && (!is_report || sanitizer::can_be_tolerated(&text)),
+        };
+        if self.open.len() < MOST_OPEN { self.open.push(open) } else { self.finish(open) }
     }
 
-    fn end_report(&mut self) {
-        if let Some(report) = self.report.take() {
-            self.found.forbidden.add(report.line);
+    /// Returns whether the line is part of a forbidden entry that lacked its message, and so is no failure of its own.
+    fn add_to_open(&mut self, text: &str, is_allowed: bool) -> bool {
+        let mut is_in_traceback = false;
+        for mut open in std::mem::take(&mut self.open) {
+            let lacked_message = open.entry.lacks_message();
+            is_in_traceback |= lacked_message && open.sort == Sort::Forbidden && !open.is_allowed;
+
+            let belongs = open.entry.add(text);
+            let is_message = lacked_message && !open.entry.lacks_message();
+            let is_detail = belongs && open.entry.is_report_of_sanitizer() && sanitizer::is_detail(text);
+            open.is_allowed |= is_allowed && (is_message || is_detail);
+
+            // Each traceback of a chain is forbidden or allowed by itself.
+            if belongs && !open.entry.is_whole_traceback() { self.open.push(open) } else { self.finish(open) }
         }
+        is_in_traceback
     }
 
-    fn end_crash(&mut self) {
-        if let Some((_, first)) = self.crash.take() {
-            self.found.forbidden.add(first);
-        }
+    fn finish(&mut self, open: Open) {
+        let symptoms = match open.sort {
+            Sort::Throw if !open.entry.has_goroutine() => return,
+            _ if open.is_allowed => &mut self.found.allowed,
+            _ if open.is_tolerated => &mut self.found.tolerated,
+            Sort::Forbidden => &mut self.found.forbidden,
+            Sort::ChildCrash => &mut self.found.child_crashes,
+            Sort::Abort => &mut self.found.aborts,
+            Sort::Panic | Sort::Throw => &mut self.found.panics,
+        };
+
+        let number = open.number + open.entry.message_offset as u64;
+        symptoms.add(Line { time: open.time, number, text: open.entry.text() });
+    }
+
+    fn note_exception(&mut self, text: &str) {
+        let Some(class) = exceptions::class_in(text) else { return };
+
+        let line = self.found.lines + 1;
+        let exception = LoggedException {
+            node: String::new(),
+            file: String::new(),
+            line,
+            text: text.to_owned(),
+            times: 1,
+        };
+        self.found.exceptions.add(class, self.time, exception);
+    }
+}
+
+/// What a line is that the description does not forbid.
+fn sort_of(text: &str) -> Option<Sort> {
+    match aborts::sender(text) {
+        Some(Sender::Child) => Some(Sort::ChildCrash),
+        _ if crash_lines::is_child_crash(text) => Some(Sort::ChildCrash),
+        Some(Sender::ChildOrManager) => Some(Sort::Abort),
+        None if crash_lines::is_panic(text) => Some(Sort::Panic),
+        None => text.starts_with(GO_THROW).then_some(Sort::Throw),
     }
 }
 
@@ -298,6 +335,51 @@ mod tests {
         assert_eq!(found_in(&text, &["WARNING"], &["g.go"], 0..0), [c, signal]);
         assert_eq!(found_in(&text, &[], &["DATA RACE", "r.c:2 in main"], 0..0), [signal]);
         assert_eq!(found_in(&text, &[], &[], 0..u64::MAX), [go, c], "a fault explains only the signal");
+    }
+
+    #[test]
+    fn undefined_behaviour_is_forbidden_under_any_fault_and_has_its_function() {
+        let report = "kv.c:7:9: runtime error: division by zero";
+        let text = format!("{report}\n    #0 0x55 in mean kv.c:7\n\nserved\n{report}\nserved\n");
+
+        assert_eq!(
+            found_in(&text, &[], &[], 0..u64::MAX),
+            [format!("1: {report}\nin mean"), format!("5: {report}")]
+        );
+        assert_eq!(found_in(&text, &[], &["in mean"], 0..0), [format!("5: {report}")]);
+    }
+
+    #[test]
+    fn forbidden_line_has_the_exception_below_it() {
+        let python = "Traceback (most recent call last):\n  File \"/a/kv.py\", line 7, in get\nKeyError: 'k'";
+        let java = "java.io.IOException: the disk is gone\n\tat a.Log.sync(Log.java:7)";
+        let text = format!("ERROR a\n{python}\nERROR b\n{java}\nERROR c\nTypeError: another line\n");
+
+        let expected = [
+            "1: ERROR a\nKeyError: 'k'\nin kv.get",
+            "5: ERROR b\njava.io.IOException: the disk is gone",
+            "8: ERROR c",
+        ];
+        assert_eq!(found_in(&text, &["ERROR"], &["KeyError"], 0..0), expected);
+    }
+
+    #[test]
+    fn panic_is_recorded_with_its_message_whether_it_is_tolerated_or_allowed() {
+        let go = "fatal error: concurrent map writes\n\ngoroutine 7 [running]:\nmain.put()\n\t/kv.go:7\n";
+        let text =
+            format!("thread 'a' panicked at a.rs:1:1:\nno such segment\n{go}fatal error: no peer\nbye\n");
+        let found = |allowed: &[&str], tolerated: Range<u64>| {
+            let log = KeptLog { tolerated: vec![tolerated], ..KeptLog::default() };
+            let found = search(&text, &Rules::new(&[], allowed).unwrap(), log);
+            [found.panics, found.tolerated, found.allowed]
+                .map(|all| Vec::from_iter(all.lines().into_iter().map(|line| line.text)))
+        };
+        let rust = "thread 'a' panicked at a.rs:1:1: no such segment";
+        let go = "fatal error: concurrent map writes\nin main.put";
+
+        assert_eq!(found(&[], 0..0), [vec![rust, go], vec![], vec![]]);
+        assert_eq!(found(&[], 0..1), [vec![go], vec![rust], vec![]]);
+        assert_eq!(found(&["no such segment"], 0..0), [vec![go], vec![], vec![rust]]);
     }
 
     #[test]

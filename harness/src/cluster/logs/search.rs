@@ -4,24 +4,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use formats::origin::LoggedException;
 use history::{Caveat, LineSort, Nanos, NodeId, RunEvent, RunPaths};
 use machine::process::{KeptLog, ProcessError, Processes};
+use machine::procfs::Identity;
 use parking_lot::Mutex;
 use targets::Server;
 
-use super::arrivals::Arrivals;
 use super::exceptions::Exceptions;
+use super::report_files::LogPaths;
 use super::scan::Rules;
+use super::served::Served;
 use super::symptoms::{Line, Symptoms};
-use super::{BUFFERING, own};
-use crate::logs::{kept, plain, shown};
+use super::{BUFFERING, own, reports, stored_data, with_further};
+use crate::logs::arrivals::Arrivals;
+use crate::logs::{KEPT_LOGS, kept, plain, shown};
 use crate::plan::Plan;
 use crate::store::redact;
-
-/// The folder of a run with the lines that are not in the nodes' own files any more.
-pub(crate) const KEPT_LOGS: &str = "kept-logs";
 
 #[derive(Clone)]
 pub(crate) struct RunLogs {
@@ -37,6 +38,11 @@ pub(crate) struct RunLogs {
     unmatched: Arc<Mutex<BTreeSet<String>>>,
     /// A sweep searches and deletes the logs after each state instead.
     are_kept: bool,
+    log_paths: Arc<Mutex<LogPaths>>,
+    /// The process of each node whose variables were read last.
+    noted: Arc<Mutex<BTreeMap<NodeId, Identity>>>,
+    /// Only a sweep uses it.
+    pub(crate) served: Arc<Mutex<Served>>,
 }
 
 #[derive(Default)]
@@ -67,6 +73,9 @@ impl RunLogs {
             is_described: plan.target.configuration().folder().is_some(),
             unmatched: Arc::new(Mutex::new(patterns)),
             are_kept: plan.sweep.is_none(),
+            log_paths: Arc::new(Mutex::new(LogPaths::new(paths))),
+            noted: Arc::default(),
+            served: Arc::default(),
         }
     }
 
@@ -96,18 +105,63 @@ impl RunLogs {
         }
 
         let later = own(&self.paths, node, self.later_servers.get(node).map(|server| &**server));
-        let added =
-            Vec::from_iter(later.into_iter().map(|(_, file)| file).filter(|file| !files.contains(file)));
-        files.extend(added);
-        files
+        let files = with_further(files, later.into_iter().map(|(_, file)| file).collect());
+        with_further(files, self.of_log_paths(node))
+    }
+
+    /// Notes where the sanitizers of a node write. Its processes may show no variables: Redis overwrites them with its title.
+    pub(crate) fn note_variables(&self, node: &NodeId, directory: &Path, variables: &[(String, String)]) {
+        if self.has_paths_of_machine(node) {
+            let mut paths = self.log_paths.lock();
+            variables.iter().for_each(|(name, value)| paths.add_variable(node, directory, name, value));
+        }
+    }
+
+    /// The same for a node that is ready, by the variables that its launch script has set.
+    pub(crate) fn note_processes(&self, processes: &Processes, node: &NodeId) {
+        let Some(main) = processes.identity(node) else { return };
+        let before = self.noted.lock().insert(node.clone(), main);
+
+        // A sweep starts a node thousands of times.
+        let is_needless = before.is_some() && !self.are_kept && self.log_paths.lock().is_empty();
+        if before != Some(main) && !is_needless && self.has_paths_of_machine(node) {
+            let tree = processes.tree(node);
+            let mut paths = self.log_paths.lock();
+            tree.iter().for_each(|process| paths.add_process(node, process.pid));
+        }
+    }
+
+    /// All that a container writes is in the folder of its node.
+    fn has_paths_of_machine(&self, node: &NodeId) -> bool {
+        self.servers.get(node).is_some_and(|server| server.container().is_none())
+    }
+
+    fn of_log_paths(&self, node: &NodeId) -> Vec<PathBuf> {
+        let paths = self.log_paths.lock();
+        if paths.is_empty() { Vec::new() } else { paths.of_node(node, &stored_data(&self.paths.node(node))) }
+    }
+
+    /// The logs that a node has now, with the files of its sanitizers.
+    pub(crate) fn present(&self, node: &NodeId) -> Vec<PathBuf> {
+        let logs = super::of_node(&self.paths, node, self.servers.get(node).map(|server| &**server));
+        with_further(with_further(logs, self.of_log_paths(node)), reports(&self.paths, node))
+    }
+
+    /// Makes all that was logged so far a matter of an earlier state of a sweep.
+    pub(crate) fn begin_state(&self) {
+        self.log_paths.lock().began = SystemTime::now();
     }
 
     /// Searches everything that the nodes have logged. They must have exited.
     pub(crate) fn search(&self, processes: &Processes, now: Nanos) -> anyhow::Result<SearchResult> {
         let mut arrivals = Arrivals::default();
-        let mut result = self.search_in(processes, now, |node| {
-            let logs = processes.finish_logs(node);
-            logs.iter().for_each(|log| arrivals.add(&self.paths, log));
+        let mut result = self.search_in(now, |node| {
+            let mut logs = processes.finish_logs(node);
+            logs.iter().for_each(|log| arrivals.add(&self.paths, &log.path, &log.lengths));
+
+            let mut unfollowed = reports(&self.paths, node);
+            unfollowed.retain(|file| logs.iter().all(|log| log.path != *file));
+            logs.extend(unfollowed.into_iter().map(|path| KeptLog { path, ..KeptLog::default() }));
             logs
         })?;
         // Without the file, lines are placed by their timestamps alone. A full disk is reported elsewhere.
@@ -115,35 +169,31 @@ impl RunLogs {
         let _not_empty = std::fs::remove_dir(self.paths.dir.join(KEPT_LOGS));
 
         result.problems.extend(self.unmatched_now());
+        result.problems.extend(self.log_paths.lock().unattributed());
         Ok(result)
     }
 
     /// The same for the files that the nodes have now, if their logs are not kept.
-    pub(crate) fn search_present(&self, processes: &Processes, now: Nanos) -> anyhow::Result<SearchResult> {
-        self.search_in(processes, now, |node| {
-            let files = super::of_node(&self.paths, node, Some(&*self.servers[node]));
-            files.into_iter().map(|path| KeptLog { path, ..KeptLog::default() }).collect()
+    pub(crate) fn search_present(&self, now: Nanos) -> anyhow::Result<SearchResult> {
+        self.search_in(now, |node| {
+            self.present(node).into_iter().map(|path| KeptLog { path, ..KeptLog::default() }).collect()
         })
     }
 
     fn search_in(
         &self,
-        processes: &Processes,
         now: Nanos,
         mut logs: impl FnMut(&NodeId) -> Vec<KeptLog>,
     ) -> anyhow::Result<SearchResult> {
+        let search = Search { paths: &self.paths, secrets: &self.secrets, now, may_rotate: !self.are_kept };
         let mut result = SearchResult::default();
         let mut lines = 0;
-        let mut panic = None;
         let mut silent = Vec::new();
 
         for (node, server) in &self.servers {
-            let (own_lines, own_panic) =
-                self.search_node(node, logs(node), &*self.rules(node)?, now, &mut result);
+            let own_lines = search.node(node, logs(node), &*self.rules(node)?, &mut result);
             lines += own_lines;
 
-            // The crash of a node quotes its panic.
-            panic = panic.or(own_panic.filter(|_| !processes.has_crashed(node)));
             if own_lines == 0 && self.is_described && !server.forbidden_log().is_empty() {
                 silent.push(node.to_string());
             }
@@ -151,7 +201,6 @@ impl RunLogs {
 
         let silent = (!silent.is_empty())
             .then(|| format!("`forbidden_log` had no line of {} to search: {BUFFERING}.", silent.join(", ")));
-        result.caveats.extend(panic.map(|detail| Caveat::Remark { detail }));
         result.caveats.extend(silent.map(Caveat::gap));
         result.events.push(RunEvent::LogsSearched { time: now, lines });
         Ok(result)
@@ -176,20 +225,36 @@ impl RunLogs {
                  Correct the pattern, or remove it."
             )
         };
-        self.unmatched.lock().iter().map(sentence).collect()
+        let log_paths = self.log_paths.lock();
+        self.unmatched
+            .lock()
+            .iter()
+            .filter(|pattern| !log_paths.are_meant_by(pattern))
+            .map(sentence)
+            .collect()
     }
+}
 
-    /// Returns the number of lines, and a remark on the first panic.
-    fn search_node(
+/// Turns what the logs of a run have into events and caveats.
+pub(super) struct Search<'a> {
+    pub(super) paths: &'a RunPaths,
+    pub(super) secrets: &'a [String],
+    /// The time of the lines whose own is not known.
+    pub(super) now: Nanos,
+    /// Whether the nodes run, and so may remove a log meanwhile.
+    pub(super) may_rotate: bool,
+}
+
+impl Search<'_> {
+    /// Returns the number of lines.
+    pub(super) fn node(
         &self,
         node: &NodeId,
         logs: Vec<KeptLog>,
         rules: &Rules,
-        now: Nanos,
         result: &mut SearchResult,
-    ) -> (u64, Option<String>) {
+    ) -> u64 {
         let mut lines = 0;
-        let mut panic = None;
         let mut reported = BTreeSet::new();
 
         for log in logs {
@@ -199,10 +264,9 @@ impl RunLogs {
                 result.caveats.push(Caveat::MachineFailure { time: *time, node: Some(node.clone()), detail });
             }
 
-            let found = match rules.search(&log, now) {
+            let found = match rules.search(&log, self.now) {
                 Ok(found) => found,
-                // A node that runs may rotate its logs meanwhile.
-                Err(error) if error.kind() == ErrorKind::NotFound && !self.are_kept => continue,
+                Err(error) if error.kind() == ErrorKind::NotFound && self.may_rotate => continue,
                 Err(error) => {
                     let detail =
                         format!("{file} was not searched: {error}. A node must not remove this file.");
@@ -219,17 +283,11 @@ impl RunLogs {
                 ..exception
             });
 
-            panic = panic.or(found.panics.lines().first().map(|Line { number, text, .. }| {
-                format!(
-                    "Node {node} logged a panic: {} ({file}:{number}). Name it in `forbidden_log` or `allowed_log`.",
-                    self.quoted(text)
-                )
-            }));
-
             let sorts = [
                 (LineSort::DuringFault, &found.tolerated),
                 (LineSort::Abort, &found.aborts),
                 (LineSort::Panic, &found.panics),
+                (LineSort::Allowed, &found.allowed),
             ];
             for (sort, symptoms) in sorts {
                 result.caveats.extend(self.logged(node, &file, sort, symptoms));
@@ -259,7 +317,7 @@ impl RunLogs {
                 });
             }
         }
-        (lines, panic)
+        lines
     }
 
     /// Lines whose meaning the judge decides.

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use checker::symptom::name_of_line;
+use checker::symptom::name_of_entry;
 use history::Nanos;
 use internal::lists::Order;
 
@@ -45,7 +45,7 @@ impl Symptoms {
             return;
         }
 
-        let name = name_of_line(&kept(&line.text));
+        let name = name_of_entry(&kept(&line.text));
         let position = match self.positions.len() {
             new @ ..MOST_SYMPTOMS => *self.positions.entry(name).or_insert(new),
             _ => self.positions.get(&name).copied().unwrap_or(MOST_SYMPTOMS),

@@ -1,4 +1,5 @@
-//! `log-times.json`: when the lines of each log arrived. Reports place the lines without a usable timestamp by it.
+//! `log-times.json`: when the lines of each log arrived. Reports place the lines without a usable timestamp by it, and the
+//! judge tells by it which lines a process has survived.
 //!
 //! It counts lines and not bytes, because removing secrets changes the bytes.
 
@@ -8,8 +9,7 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use formats::run::stored::read_other;
-use history::{Nanos, RunPaths};
-use machine::process::KeptLog;
+use history::{Nanos, NodeId, RunPaths};
 use serde::{Deserialize, Serialize};
 
 use crate::files;
@@ -41,16 +41,23 @@ impl Arrivals {
         known.map(|&(ms, lines)| (Nanos::from_millis(ms), lines)).collect()
     }
 
-    /// A log that cannot be read is left out. The search of the logs reports it.
-    pub(super) fn add(&mut self, run: &RunPaths, log: &KeptLog) {
-        if let Ok(times) = in_lines(log)
+    /// The logs of a node that had any line.
+    pub(crate) fn logs_of(&self, run: &RunPaths, node: &NodeId) -> Vec<PathBuf> {
+        let folders = [run.node(node), run.dir.join(super::KEPT_LOGS).join(&node.0)];
+        let logs = self.logs.keys().map(|log| run.dir.join(log));
+        logs.filter(|log| folders.iter().any(|folder| log.starts_with(folder))).collect()
+    }
+
+    /// `lengths` are in bytes. A log that cannot be read is left out; the search of the logs reports it.
+    pub(crate) fn add(&mut self, run: &RunPaths, log: &Path, lengths: &[(Nanos, u64)]) {
+        if let Ok(times) = in_lines(log, lengths)
             && !times.is_empty()
         {
-            self.logs.insert(key(run, &log.path), times);
+            self.logs.insert(key(run, log), times);
         }
     }
 
-    pub(super) fn write(&self, run: &RunPaths) -> anyhow::Result<()> {
+    pub(crate) fn write(&self, run: &RunPaths) -> anyhow::Result<()> {
         files::write(&run.dir.join(FILE), &(serde_json::to_string(self)? + "\n"))
     }
 }
@@ -64,13 +71,13 @@ fn key(run: &RunPaths, log: &Path) -> String {
     path.display().to_string()
 }
 
-fn in_lines(log: &KeptLog) -> io::Result<Vec<(u64, usize)>> {
-    let mut input = BufReader::new(File::open(&log.path)?);
+fn in_lines(log: &Path, lengths: &[(Nanos, u64)]) -> io::Result<Vec<(u64, usize)>> {
+    let mut input = BufReader::new(File::open(log)?);
     let mut times: Vec<(u64, usize)> = Vec::new();
     let mut position = 0;
     let mut ended_lines = 0;
 
-    for &(time, length) in &log.lengths {
+    for &(time, length) in lengths {
         let mut part = input.by_ref().take(length.saturating_sub(position));
         let mut is_in_line = false;
         while let block @ [.., last] = part.fill_buf()? {
@@ -103,7 +110,7 @@ mod tests {
         let lengths =
             [(100, 4), (200, 6), (300, 8), (400, 14)].map(|(ms, bytes)| (Nanos::from_millis(ms), bytes));
         let mut arrivals = Arrivals::default();
-        arrivals.add(&run, &KeptLog { path, lengths: lengths.into(), ..KeptLog::default() });
+        arrivals.add(&run, &path, &lengths);
         arrivals.write(&run).unwrap();
 
         let read = Arrivals::read(&run).of(&run, &run.nodes().join("n1/data/server.log"));

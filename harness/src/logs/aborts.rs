@@ -8,17 +8,17 @@ use std::sync::LazyLock;
 use regex_lite::Regex;
 
 /// Each such line has one of these parts.
-pub(super) const HINTS: [&str; 5] = ["ABRT", "signal 6", "Abort", "signal: abort", "code 134"];
+pub(crate) const HINTS: [&str; 5] = ["ABRT", "signal 6", "Abort", "signal: abort", "code 134"];
 
 /// Who can have sent the signal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Sender {
+pub(crate) enum Sender {
     /// The line is from a shell, supervisord or nginx, which never abort a child.
     Child,
     ChildOrManager,
 }
 
-pub(super) fn sender(line: &str) -> Option<Sender> {
+pub(crate) fn sender(line: &str) -> Option<Sender> {
     static PATTERNS: LazyLock<[(Regex, Sender); 2]> = LazyLock::new(|| {
         let without_watchdog = [
             r"^.*: line \d+: +\d+ Aborted\b",

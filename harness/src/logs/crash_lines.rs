@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use regex_lite::Regex;
 
 /// Each such line has one of these parts.
-pub(super) const CHILD_HINTS: [&str; 18] = [
+pub(crate) const CHILD_HINTS: [&str; 18] = [
     "SEGV",
     "SIGBUS",
     "SIGILL",
@@ -30,12 +30,28 @@ pub(super) const CHILD_HINTS: [&str; 18] = [
     "code 139",
 ];
 /// A signal's name alone may be about a handler, so one of these has to say that the process ended.
-pub(super) const VERBS: &str = r"\b(?:was sent|terminated|exited|exit signal|killed|died|reaped|crashed)\b";
-/// How Go, Rust and Go's HTTP server begin a panic. The last two let the process go on.
-pub(super) const PANICS: [&str; 3] = ["panic: ", "panicked at ", "panic serving "];
+pub(crate) const VERBS: &str = r"\b(?:was sent|terminated|exited|exit signal|killed|died|reaped|crashed)\b";
+/// How Go, Rust, Go's HTTP server and Gin begin a panic.
+pub(crate) const PANICS: [&str; 4] = ["panic: ", "panicked at ", "panic serving ", "panic recovered"];
+/// How Go's runtime begins a failure that no program can recover from. Only the goroutines below tell it from a program's own words.
+pub(crate) const GO_THROW: &str = "fatal error: ";
+
+/// Whether a line begins a panic. An option such as `abort_on_panic: false` does not.
+pub(crate) fn is_panic(line: &str) -> bool {
+    let is_word = |(at, _): (usize, &str)| {
+        let before = &line[..at];
+        !before.ends_with(|c: char| c.is_alphanumeric() || "_-.".contains(c)) || before.ends_with("\\n")
+    };
+    PANICS.iter().any(|beginning| line.match_indices(beginning).any(is_word))
+}
+
+/// Whether a server reports the panic of one request, and goes on.
+pub(super) fn is_recovered(line: &str) -> bool {
+    PANICS[2..].iter().any(|beginning| line.contains(beginning))
+}
 
 /// Whether a line says that a process has died of `SIGSEGV`, `SIGBUS`, `SIGILL` or `SIGFPE`.
-pub(super) fn is_child_crash(line: &str) -> bool {
+pub(crate) fn is_child_crash(line: &str) -> bool {
     static PATTERN: LazyLock<Regex> = LazyLock::new(|| {
         let described =
             "(?:[Ss]egmentation fault|[Bb]us error|[Ii]llegal instruction|[Ff]loating[ -]point exception)";
@@ -79,6 +95,12 @@ mod tests {
             assert!(is_child_crash(line), "{line}");
             assert!(CHILD_HINTS.iter().any(|hint| line.contains(hint)), "{line}");
         }
+    }
+
+    #[test]
+    fn option_is_no_panic() {
+        assert!(is_panic("10:02:03 http: panic serving 127.0.0.1:5: boom") && is_panic("[x]panic: boom"));
+        assert!(!is_panic("abort_on_panic: false") && !is_panic("kernel.panic: 0"));
     }
 
     #[test]
