@@ -25,8 +25,8 @@ use crate::verdict::{LOST_WRITE, title};
 
 // How the explanation of an anomaly introduces the test or the line that it quotes.
 pub(crate) const FIRST_FAILURE: &str = "Its first failure was `";
-pub(crate) const LOG_SAYS: &str = "Its log says: ";
-pub(crate) const LOGGED: &str = "logged a forbidden line: ";
+pub const LOG_SAYS: &str = "Its log says: ";
+pub const LOGGED: &str = "logged a forbidden line: ";
 
 /// The kinds that only an upgrade has. They are named after the last line of the job, and after the function.
 pub const MIGRATION_FAILED: &str = "migration-failed";

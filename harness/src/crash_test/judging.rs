@@ -2,15 +2,15 @@
 //! and the state of the test machine. This file adds no rule; it only notes how each incident has shown itself.
 
 use anyhow::bail;
-use checker::incident::{Incident, Standing};
+use checker::symptom::quoted_line;
 use checker::verdict::LOST_WRITE;
-use checker::{
-    Anomaly, Budget, CheckOutcome, CheckResult, Finding, RunOutcome, Verdict, assertions, run_health,
-};
+use checker::{Anomaly, Budget, CheckOutcome, CheckResult, Finding, RunOutcome, Verdict, assertions};
 use history::assertions::Entry;
 use history::operation::Pairing;
 use history::{Caveat, Event, Nanos, NodeId, RunEntry, RunEvent};
 use internal::lists::Order;
+use judge::incident::{Incident, Standing};
+use judge::run_health;
 use machine::guardian::{ExitClass, ExitStatus};
 use machine::shortage;
 
@@ -19,7 +19,7 @@ use super::job::Job;
 use crate::judge::crash_state::Proof;
 use crate::judge::crash_test::only_reports;
 use crate::judge::{FinalState, Observed};
-use crate::logs::{self, Quote, cause};
+use crate::logs::Quote;
 use crate::store::redact;
 
 /// The part of the job's clock that a trial covers, and where that begins in its history.
@@ -95,6 +95,18 @@ impl NodeRecord {
         })
     }
 
+    fn last_words_of(&self, incident: &Incident) -> Option<String> {
+        let began = incident.first()?.from;
+        self.caveats.iter().find_map(|caveat| match caveat {
+            Caveat::LastWords { time, node, text, .. }
+                if *time == began && Some(node) == incident.node.as_ref() =>
+            {
+                Some(quoted_line(text))
+            }
+            _ => None,
+        })
+    }
+
     fn last_line_of(&self, wanted: Option<&NodeId>) -> Option<&str> {
         self.events.iter().rev().find_map(|event| match event {
             RunEvent::ForbiddenLog { node, text, .. } if Some(node) == wanted => Some(&**text),
@@ -107,7 +119,7 @@ impl Job<'_> {
     /// Collects what has happened to the nodes in a period, which a `halt` may have ended.
     pub(super) async fn observe(&self, period: Period, halt: Option<&Halt>) -> anyhow::Result<NodeRecord> {
         let now = self.sink.now();
-        let found = self.cluster.logs.search_present(&self.cluster.processes, now)?;
+        let found = self.cluster.logs.search_present(now)?;
         let entries = self.process_entries(period.began, now).await;
         let mut events = RunEntry::events(&entries);
         events.extend(found.events);
@@ -218,10 +230,7 @@ impl Job<'_> {
         mut nodes: NodeRecord,
         halt: Option<&Halt>,
     ) -> anyhow::Result<Judgement> {
-        let unexplained = run_health::unexplained_exits(&nodes.events);
-        let causes = Vec::from_iter(unexplained.iter().filter_map(|(node, time)| self.cause(*time, node)));
-        let unexplained = Vec::from_iter(unexplained.into_iter().map(|(node, _)| node.clone()));
-        nodes.events.extend(causes);
+        nodes.caveats.extend(nodes.events.iter().filter_map(|event| self.last_words(event)));
 
         // Links that lack descriptors may have kept data from the node that was read.
         let final_state = if shortage::first().is_some() { FinalState::Incomplete } else { final_state };
@@ -236,12 +245,15 @@ impl Job<'_> {
             let shown = verdict.anomalies.iter().find(|anomaly| anomaly.id == incident.id);
             let Some(anomaly) = shown.or(verdict.anomalies.first()) else { continue };
 
-            let is_explained = incident.node.as_ref().is_some_and(|node| !unexplained.contains(node));
-            failures.push(self.describe(incident, anomaly, &nodes, halt, is_explained));
+            failures.push(self.describe(incident, anomaly, &nodes, halt));
         }
         failures.retain(|failure| !self.goes_on_beside(failure));
-        self.excused
-            .replace(incidents.into_iter().filter(|incident| incident.standing.is_excused()).collect());
+        let is_noted = |incident: &Incident| match incident.standing {
+            Standing::Violation => false,
+            Standing::Doubt(why) => why.has_symptom(),
+            Standing::Excused(_) => true,
+        };
+        self.excused.replace(incidents.into_iter().filter(is_noted).collect());
 
         let mut checks = verdict.checks;
         checks.retain(|check| !run_health::NAMES.contains(&&*check.name));
@@ -256,14 +268,12 @@ impl Job<'_> {
             && self.shared.tally.lock().has_settled(failure)
     }
 
-    /// `is_explained` is whether a forbidden line explains the exits of its node.
     fn describe(
         &self,
         incident: &Incident,
         anomaly: &Anomaly,
         nodes: &NodeRecord,
         halt: Option<&Halt>,
-        is_explained: bool,
     ) -> Failure {
         let failure = |proof, message: &str| Failure::new(proof, anomaly, incident, message);
         let node = incident.node.as_ref();
@@ -274,15 +284,14 @@ impl Job<'_> {
                     ExitStatus::parse(status).is_some_and(|status| status.class() == ExitClass::Signal);
                 let proof = match halt {
                     Some(Halt::Exit { has_served: false, .. }) => {
-                        Proof::Exit { is_bug: is_explained || is_signal }
+                        Proof::Exit { is_bug: nodes.last_line_of(node).is_some() || is_signal }
                     }
                     _ => Proof::Node,
                 };
 
-                let mut crash = failure(proof, nodes.last_line_of(node).unwrap_or(status));
-                if crash.name != status {
-                    crash.message.clone_from(&crash.name);
-                }
+                let mut crash =
+                    failure(proof, &nodes.last_words_of(incident).unwrap_or_else(|| status.to_owned()));
+                crash.message.clone_from(&crash.name);
                 if node.is_some_and(|node| self.cluster.processes.got_stop_signal(node)) {
                     crash.anomaly.explanation += " It had just been sent its stop signal.";
                 }
@@ -296,7 +305,7 @@ impl Job<'_> {
             }
             (kind, ..) if is_of_node(kind) || incident.symptom.is_unlisted() => {
                 let line = nodes.last_line_of(node).unwrap_or_default();
-                Failure { message: incident.symptom.name.clone(), ..failure(Proof::Node, line) }
+                Failure { message: incident.symptom.name.clone(), ..failure(Proof::Node, &quoted_line(line)) }
             }
             _ => Failure { quote: String::new(), ..failure(Proof::Response, anomaly.name()) },
         }
@@ -328,7 +337,7 @@ impl Job<'_> {
 
         let mut observed = Observed::new(
             pairing.finish(None),
-            &nodes.entries,
+            nodes.entries.clone(),
             nodes.events.clone(),
             nodes.caveats.clone(),
             final_state,
@@ -340,14 +349,16 @@ impl Job<'_> {
         Ok((verdict, incidents))
     }
 
-    /// The line of a node's logs that says why it has exited.
-    fn cause(&self, time: Nanos, node: &NodeId) -> Option<RunEvent> {
-        let files = logs::by_time(self.cluster.log_files(node));
-        let fatal = logs::first_found(&self.paths, &files, None, cause::cause);
-        let Quote { file, line, whole: text, .. } =
-            fatal.or_else(|| logs::last_error_or_line(&self.paths, &files, None))?;
-        let text = redact::text(&text, &self.plan.secrets());
-        Some(RunEvent::ForbiddenLog { time, node: node.clone(), file, line, text })
+    /// Those of an unexpected exit. It ends the trial, so its process is the last one of its node.
+    fn last_words(&self, exit: &RunEvent) -> Option<Caveat> {
+        let RunEvent::Exited { time, node, status, licensed: false, .. } = exit else { return None };
+        let logs = &self.cluster.logs;
+        let files = logs.present(node);
+
+        let Quote { file, line, whole, .. } =
+            logs.served.lock().last_words(&self.paths, node, &files, status)?;
+        let text = redact::text(&whole, &self.plan.secrets());
+        Some(Caveat::LastWords { time: *time, node: node.clone(), file, line, text })
     }
 
     /// The failures with which a trial or a recording has ended. The responses before a halt count too.

@@ -175,8 +175,11 @@ fn candidates(output: &Output, first: usize, lines: &[String], routine: &Routine
             continue;
         }
 
+        // Below a line of any other level, an exception may be one that nothing has caught.
+        let is_fatal = level(line) == Some(Weight::Fatal);
+        let mut entry = if is_fatal { Entry::with_exception(line) } else { Entry::new(line) };
+
         // Frames below a routine line are no part of it.
-        let mut entry = Entry::new(line);
         let mut name = name_of_line(line.trim());
         if entry.lacks_message() || weight(line, &entry) > Weight::Plain || !routine.has(&name, false) {
             next += lines[next..].iter().take_while(|line| entry.add(line)).count();

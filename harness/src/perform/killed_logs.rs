@@ -1,7 +1,7 @@
 //! What the logs of a run have that was killed before it could search them.
 
-use formats::requirement::{Step, StepEnd};
 use history::{NodeId, RunEvent, RunPaths, read_run_events};
+use judge::requirement::{Step, StepEnd};
 
 use super::log_sources;
 use crate::cluster::logs::killed;
