@@ -71,7 +71,7 @@ impl Job<'_> {
 
         let lines = logs.flat_map(|(_, text)| text.lines()).filter(|line| level(line) == Some(Level::Severe));
 
-        // Without an error, an exit is quoted with any last line.
+        // The last words of a process can have a harmless level.
         let quote = Some(&*failure.quote).filter(|quote| level(quote) != Some(Level::Harmless));
         lines.chain(quote).collect()
     }

@@ -142,7 +142,7 @@ fn output_of(paths: &RunPaths, log: &Path, arrivals: &Arrivals, processes: &[Pro
     })
 }
 
-/// The last forbidden line that the process has not survived, in a log that cannot be read here: one outside the run, or one that
+/// The last forbidden line that the process has not survived, in a log that cannot be read here: one without times, or one that
 /// was compressed.
 fn forbidden_elsewhere(
     paths: &RunPaths,

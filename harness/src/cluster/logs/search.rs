@@ -157,6 +157,7 @@ impl RunLogs {
         let mut arrivals = Arrivals::default();
         let mut result = self.search_in(now, |node| {
             let mut logs = processes.finish_logs(node);
+            logs.iter_mut().for_each(|log| self.copy_into_run(node, log));
             logs.iter().for_each(|log| arrivals.add(&self.paths, &log.path, &log.lengths));
 
             let mut unfollowed = reports(&self.paths, node);
@@ -171,6 +172,19 @@ impl RunLogs {
         result.problems.extend(self.unmatched_now());
         result.problems.extend(self.log_paths.lock().unattributed());
         Ok(result)
+    }
+
+    /// A report needs the files of a sanitizer that are outside the run. If the copy fails, the file is searched where it is.
+    fn copy_into_run(&self, node: &NodeId, log: &mut KeptLog) {
+        if log.path.starts_with(&self.paths.dir) || !self.of_log_paths(node).contains(&log.path) {
+            return;
+        }
+
+        let folder = self.paths.dir.join(KEPT_LOGS).join(&node.0);
+        let copy = folder.join(crate::files::name(&log.path));
+        if std::fs::create_dir_all(folder).and_then(|()| std::fs::copy(&log.path, &copy)).is_ok() {
+            log.path = copy;
+        }
     }
 
     /// The same for the files that the nodes have now, if their logs are not kept.
