@@ -64,6 +64,10 @@ pub const TABLE: &[Row] = &[
     row(Fact::Delay, &[ChildAbort], Covers::ItsNodes, Excused(Excuse::Watchdog),
         "all nodes that a fault has not ended, during it and for 35 s; the same after a stall of the machine"),
 
+    // What the description accepts.
+    row(Fact::AllowedLine, &[ForbiddenLine], Covers::Itself, Excused(Excuse::Allowed),
+        "a forbidden line, a panic or a report with a string of that node's `allowed_log`"),
+
     // Failures of the test itself. The outcome is `infrastructure`.
     row(Fact::MachineFailure, OF_NODES, Covers::ItsNodes, Excused(Excuse::Machine),
         "the nodes that lacked disk space, memory or a system call, from then on"),

@@ -39,6 +39,8 @@ pub enum Excuse {
     Watchdog,
     #[strum(to_string = "`forbidden_log` does not name the line")]
     NotForbidden,
+    #[strum(to_string = "`allowed_log` names the line")]
+    Allowed,
     #[strum(to_string = "shakedown or the test machine failed")]
     Machine,
     #[strum(to_string = "the test had not begun")]

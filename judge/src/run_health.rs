@@ -10,7 +10,7 @@ use internal::lists::Order;
 use rustc_hash::FxHashMap;
 
 pub(crate) use self::exits::never_began;
-pub use self::exits::{NOT_STARTED, failed_start, has_crash, never_served, unexplained_exits};
+pub use self::exits::{NOT_STARTED, failed_start, has_crash, never_served};
 pub(crate) use self::moments::of_nodes;
 pub use self::moments::{Moment, moments};
 use crate::seen::Judged;

@@ -44,6 +44,8 @@ pub enum Fact {
     ToleratedFault,
     /// The nodes that refused all work after such a fault left their role without a quorum.
     NoQuorum,
+    /// The line has a string of `allowed_log`.
+    AllowedLine,
     RestartPolicy,
     StopSignal,
     LongOutage,

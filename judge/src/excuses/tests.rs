@@ -26,6 +26,18 @@ fn exit_with(field: &str, value: Value) -> Run {
     Run::new().with([exit])
 }
 
+fn logged(sort: LineSort) -> Run {
+    let node = NodeId::numbered(2);
+    let line = Caveat::Logged {
+        node,
+        file: "log".to_owned(),
+        sort,
+        text: "BUG".to_owned(),
+        lines: vec![(ms(AT), 1)],
+    };
+    Run::new().changed(|run| run.caveats.push(line))
+}
+
 fn errors_after_fault(node: &str, anomaly: &str) -> Value {
     json!({"kind": "errors-after-fault", "time": ms(AT), "node": node, "anomaly": anomaly, "error": "500"})
 }
@@ -121,17 +133,9 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
         Fact::ToleratedFault => match sign {
             Exit => vec![exit_with("failed_at", "fault".into()), failing(sign)],
             Refusal => vec![Run::new().with_caveat(errors_after_fault("n2", "unhealthy")), failing(sign)],
-            _ => {
-                let line = Caveat::Logged {
-                    node: NodeId::numbered(2),
-                    file: "log".to_owned(),
-                    sort: LineSort::DuringFault,
-                    text: "BUG".to_owned(),
-                    lines: vec![(ms(AT), 1)],
-                };
-                vec![Run::new().changed(|run| run.caveats.push(line)), failing(sign)]
-            }
+            _ => vec![logged(LineSort::DuringFault), failing(sign)],
         },
+        Fact::AllowedLine => vec![logged(LineSort::Allowed), failing(sign)],
         Fact::NoQuorum => {
             let one = || Run::new().with_caveat(errors_after_fault("n2", "not-recovered"));
             vec![one().with_caveat(errors_after_fault("n3", "not-recovered")), one()]

@@ -1,10 +1,11 @@
 //! The exits, failed restarts and log lines of nodes.
 //!
-//! A crash is named after the last line of its own process, if that came shortly before and has a panic, and else after its
-//! status. Lines with another name are symptoms of their own, so that a known panic hides no other one.
+//! A crash is named by the last words of its process, or else by its status. Lines with another name are symptoms of their own,
+//! so that a known panic hides no other one.
 
-use checker::symptom::{Symptom, quoted_line};
+use checker::symptom::{LOG_SAYS, Symptom, name_of_entry, quoted_line};
 use history::{Caveat, LineSort, Nanos, NodeId, Occasion, RunEntry, RunEvent};
+use internal::exit_status;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::Proof;
@@ -12,8 +13,8 @@ use crate::incident::Standing;
 use crate::run_health::{CRASH, FORBIDDEN_LOG, first_acknowledged, show};
 use crate::{Evidence, Fact, Seen, Sign, Span, Timeline, excuses};
 
-/// A process that has lived for so long after a line has survived it, and its crash is another symptom.
-const SURVIVED: Nanos = Nanos::from_millis(5000);
+/// A launch script exits within this time after it has reported the death of its server.
+const SCRIPT_TIME: Nanos = Nanos::from_millis(5000);
 
 /// A node, and the number of its starts until a time.
 type Process<'a> = (&'a NodeId, usize);
@@ -22,43 +23,42 @@ struct Line<'a> {
     process: Process<'a>,
     time: Nanos,
     text: &'a str,
-    /// The symptom of a crash that it explains. Its name is empty without a panic.
-    panic: Symptom,
     /// The failure that it is by itself.
     seen: Seen,
 }
 
+/// What a process wrote as it died, or before its restart failed.
+struct Words<'a> {
+    text: &'a str,
+    /// The same with its place.
+    quoted: String,
+}
+
+type LastWords<'a> = FxHashMap<(&'a NodeId, Nanos), Words<'a>>;
+
 /// The exit of a process that is a violation.
 struct Crash<'a> {
     time: Nanos,
-    line: Option<&'a Line<'a>>,
+    status: &'a str,
+    words: Option<&'a str>,
 }
 
 pub(crate) fn all(evidence: &Evidence<'_>, timeline: &Timeline) -> Vec<Seen> {
     let events = evidence.events;
     let starts = Starts::of(events);
-    let lines = lines(evidence, &starts);
-    let counts = |seen: &Seen| excuses::standing(seen, timeline) == Standing::Violation;
-
-    let mut last_lines: FxHashMap<Process<'_>, &Line<'_>> = FxHashMap::default();
-    for line in lines.iter().filter(|line| counts(&line.seen)) {
-        let last = last_lines.entry(line.process).or_insert(line);
-        if line.time >= last.time {
-            *last = line;
-        }
-    }
+    let last_words = last_words(evidence.caveats);
 
     let mut all = Vec::new();
     let mut crashes = FxHashMap::default();
     let mut names = FxHashSet::default();
     for event in events {
         let RunEvent::Exited { time, node, status, licensed: false, .. } = event else { continue };
-        let process = starts.process(node, *time);
-        let line = last_lines.get(&process).copied().filter(|line| *time <= line.time + SURVIVED);
+        let words = last_words.get(&(node, *time));
 
-        let seen = crash(node, *time, status, line);
-        if counts(&seen) {
-            crashes.insert(process, Crash { time: *time, line });
+        let seen = crash(node, *time, status, words);
+        if excuses::standing(&seen, timeline) == Standing::Violation {
+            let words = words.map(|words| words.text);
+            crashes.insert(starts.process(node, *time), Crash { time: *time, status, words });
             names.insert((node, seen.symptom.name.clone()));
         }
         all.push(seen);
@@ -66,58 +66,54 @@ pub(crate) fn all(evidence: &Evidence<'_>, timeline: &Timeline) -> Vec<Seen> {
 
     let began = first_acknowledged(events);
     all.extend(evidence.entries.iter().filter_map(|entry| expected_exit(entry, began)));
-    all.extend(events.iter().filter_map(failed_restart));
+    all.extend((0..events.len()).filter_map(|at| failed_restart(&events[..=at], &last_words)));
 
-    for line in &lines {
-        let is_named = names.contains(&(line.process.0, line.panic.name.clone()));
-        if !is_named && !crashes.get(&line.process).is_some_and(|crash| crash.has(line)) {
-            all.push(line.seen.clone());
+    for line in lines(evidence, &starts) {
+        let is_named = names.contains(&(line.process.0, line.seen.symptom.name.clone()));
+        if !is_named && !crashes.get(&line.process).is_some_and(|crash| crash.has(&line)) {
+            all.push(line.seen);
         }
     }
     all.extend(evidence.caveats.iter().filter_map(unlisted_lines));
     all
 }
 
-/// The exits that a forbidden line of their process explains.
-pub(crate) fn explained_exits(events: &[RunEvent]) -> Vec<(&NodeId, Nanos)> {
-    let starts = Starts::of(events);
-    let mut last_lines = FxHashMap::default();
-    for event in events {
-        if let RunEvent::ForbiddenLog { time, node, .. } = event {
-            let last = last_lines.entry(starts.process(node, *time)).or_insert(*time);
-            *last = (*last).max(*time);
+fn last_words(caveats: &[Caveat]) -> LastWords<'_> {
+    let mut all = LastWords::default();
+    for caveat in caveats {
+        if let Caveat::LastWords { time, node, file, line, text } = caveat {
+            all.insert(
+                (node, *time),
+                Words { text, quoted: format!("{} ({file}:{line})", quoted_line(text)) },
+            );
         }
     }
-
-    let explained = events.iter().filter_map(|event| {
-        let RunEvent::Exited { time, node, .. } = event else { return None };
-        (*time <= *last_lines.get(&starts.process(node, *time))? + SURVIVED).then_some((node, *time))
-    });
-    explained.collect()
+    all
 }
 
 impl Crash<'_> {
-    /// Whether a line of its process is part of it. The last words of a process have the time of its exit, and a launch script
-    /// exits with its server.
+    /// Whether a line of its process is part of it: of its last words, or the report of a launch script that exits with its server.
     fn has(&self, line: &Line<'_>) -> bool {
-        match line.seen.sign {
-            _ if self.time == line.time => true,
-            Sign::ChildCrash | Sign::ChildAbort => self.line.is_some_and(|cause| cause.text == line.text),
-            _ => false,
-        }
+        let is_of_child = matches!(line.seen.sign, Sign::ChildCrash | Sign::ChildAbort);
+        let passes_signal_on = exit_status::code(self.status).and_then(exit_status::signal_behind).is_some();
+        let is_in_words = |words: &str| line.text.lines().all(|part| words.lines().any(|own| own == part));
+
+        self.words.is_some_and(is_in_words)
+            || is_of_child && passes_signal_on && self.time <= line.time + SCRIPT_TIME
     }
 }
 
-fn crash(node: &NodeId, time: Nanos, status: &str, line: Option<&Line<'_>>) -> Seen {
-    let panic = line.map(|line| line.panic.clone()).filter(|panic| !panic.name.is_empty());
-    let symptom = panic.unwrap_or_else(|| Symptom { name: status.to_owned(), ..Symptom::of_kind(CRASH) });
+fn crash(node: &NodeId, time: Nanos, status: &str, words: Option<&Words<'_>>) -> Seen {
+    let symptom = Symptom { name: name_of(status, words), ..Symptom::of_kind(CRASH) };
+    let line = words.map(|words| words.quoted.clone());
 
-    let line = line.and_then(|line| match &line.seen.proof {
-        Proof::Line(quoted) => Some(quoted.clone()),
-        _ => None,
-    });
-    let seen = Seen::new(Sign::Exit, CRASH, symptom, format!("Node {node} ended with {status}."));
+    let said = line.as_ref().map(|line| format!(" {LOG_SAYS}{line}.")).unwrap_or_default();
+    let seen = Seen::new(Sign::Exit, CRASH, symptom, format!("Node {node} ended with {status}.{said}"));
     Seen { proof: Proof::Exit { status: status.to_owned(), line }, ..seen }.on(node).during(Span::at(time))
+}
+
+fn name_of(status: &str, words: Option<&Words<'_>>) -> String {
+    words.map_or_else(|| status.to_owned(), |words| name_of_entry(words.text))
 }
 
 /// An exit after which the run has gone on, although the node had failed by itself.
@@ -136,11 +132,19 @@ fn expected_exit(entry: &RunEntry, began: Option<Nanos>) -> Option<Seen> {
     Some(Seen { symptom, ..crash(node, *time, status, None) }.with([fact]))
 }
 
-fn failed_restart(event: &RunEvent) -> Option<Seen> {
-    let RunEvent::RestartFailed { time, node, detail } = event else { return None };
+/// That of the last of these events. It has the name of the exit that has ended the restart, if one has.
+fn failed_restart(events: &[RunEvent], last_words: &LastWords<'_>) -> Option<Seen> {
+    let RunEvent::RestartFailed { time, node, detail } = events.last()? else { return None };
     let text = format!("Node {node} did not come back at {}: {detail}", show(*time));
 
-    let seen = Seen::new(Sign::FailedRestart, CRASH, Symptom::of_kind("restart-failed"), text);
+    let is_of_process = |event: &&RunEvent| matches!(event, RunEvent::Started { node: of, .. } | RunEvent::Exited { node: of, .. } if of == node);
+    let name = match events.iter().rfind(is_of_process) {
+        Some(RunEvent::Exited { time, status, .. }) => name_of(status, last_words.get(&(node, *time))),
+        _ => name_of("", last_words.get(&(node, *time))),
+    };
+
+    let seen =
+        Seen::new(Sign::FailedRestart, CRASH, Symptom { name, ..Symptom::of_kind("restart-failed") }, text);
     Some(seen.on(node).during(Span::at(*time)))
 }
 
@@ -184,8 +188,7 @@ fn lines<'a>(evidence: &Evidence<'a>, starts: &Starts<'a>) -> Vec<Line<'a>> {
     let line = |sign, node: &'a NodeId, time: Nanos, text: &'a str, place: String| {
         let seen = logged(sign, node, text, &place);
         let span = (!searches.contains(&time)).then_some(Span::at(time));
-        let panic = Symptom::of_panic(CRASH, text);
-        Line { process: starts.process(node, time), time, text, panic, seen: Seen { span, ..seen } }
+        Line { process: starts.process(node, time), time, text, seen: Seen { span, ..seen } }
     };
 
     let mut all = Vec::new();
@@ -206,6 +209,7 @@ fn lines<'a>(evidence: &Evidence<'a>, starts: &Starts<'a>) -> Vec<Line<'a>> {
         for (time, number) in lines {
             let mut line = line(sign, node, *time, text, format!("{file}:{number}"));
             line.seen.facts.extend((*sort == LineSort::DuringFault).then_some(Fact::ToleratedFault));
+            line.seen.facts.extend((*sort == LineSort::Allowed).then_some(Fact::AllowedLine));
             all.push(line);
         }
     }
@@ -221,10 +225,10 @@ fn logged(sign: Sign, node: &NodeId, text: &str, place: &str) -> Seen {
             let explanation = format!(
                 "Node {node} logged a panic: {quoted}. If it is harmless, name it in `allowed_log`; `forbidden_log` makes it a violation."
             );
-            Seen::new(sign, FORBIDDEN_LOG, Symptom::of_panic("panic", text), explanation)
+            Seen::new(sign, FORBIDDEN_LOG, Symptom::of_entry("panic", text), explanation)
         }
         Sign::ChildCrash | Sign::ChildAbort => {
-            Seen::new(sign, CRASH, Symptom::of_panic(CRASH, text), explanation)
+            Seen::new(sign, CRASH, Symptom::of_entry(CRASH, text), explanation)
         }
         _ => Seen::new(sign, FORBIDDEN_LOG, Symptom::of_line(text), explanation),
     };
