@@ -18,7 +18,7 @@ pub struct FailedTest {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestResults {
-    /// Without those that passed on retry, or were expected to fail.
+    /// With those that passed on retry, and without those that were expected to fail.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed: Vec<FailedTest>,
     /// Whether the runner has reported a failure. It need not have named a test.

@@ -38,23 +38,28 @@ impl Case {
 /// What one source says about an execution.
 #[derive(Debug, Default)]
 pub struct Cases {
+    /// Also those that passed when the runner repeated them: the failed attempt may be the only one that saw lost data.
     pub failed: Vec<Case>,
-    /// The tests of a JUnit file that have failed, and then passed under the same name. That may or may not be a retry.
-    pub repeated: Vec<Case>,
-    /// Whether the runner says that it has retried a test.
-    pub has_retry: bool,
     pub has_failure: bool,
     /// Whether the runner stopped early, or a failure is missing from the list.
     pub is_partial: bool,
     /// These two are known only from an output: whether it has a summary, and shows that the runner stopped early.
     pub has_summary: bool,
     pub has_stopped: bool,
-    /// Whether a summary before the last one has failures, and nothing shows that their tests were repeated.
-    pub has_earlier_failure: bool,
+    /// The failed tests of summaries before the last one, if nothing shows that they were repeated. A test may have printed them.
+    pub earlier: Option<Vec<Case>>,
     pub passed: Option<u64>,
 }
 
 impl Cases {
+    /// Takes the earlier summaries for those of attempts that the command has repeated.
+    pub fn count_earlier(&mut self) {
+        let Some(mut earlier) = self.earlier.take() else { return };
+        self.has_failure = true;
+        self.is_partial |= earlier.is_empty();
+        self.failed.append(&mut earlier);
+    }
+
     /// The number of different names.
     pub fn distinct(cases: &[Case]) -> usize {
         cases.iter().map(|case| &case.name).collect::<HashSet<_>>().len()

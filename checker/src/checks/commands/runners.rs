@@ -2,6 +2,8 @@
 //!
 //! Every reader sees every line, because a command can start several runners. A line that looks like a failed test proves
 //! nothing by itself: only a runner's summary says that tests have failed, or that none has passed.
+//!
+//! A test that passes when its runner repeats it has failed all the same.
 
 mod go;
 mod java;
@@ -46,6 +48,9 @@ struct Log {
     passed: u64,
     /// Whether a summary does not say how many tests have passed.
     lacks_passed: bool,
+    /// The tests with a failed attempt that no summary counts as a failure.
+    retried: Vec<Case>,
+    /// Whether there was such an attempt. The runner need not have named its test.
     has_retry: bool,
     /// Whether the runner stopped early, or a limit was reached.
     is_partial: bool,
@@ -78,6 +83,22 @@ impl Log {
                 self.entries += 1;
             }
             None => self.is_partial = true,
+        }
+    }
+
+    fn retry(&mut self, case: Case) {
+        self.has_retry = true;
+        if self.retried.len() < MOST_ENTRIES { self.retried.push(case) } else { self.is_partial = true }
+    }
+
+    fn retry_unnamed(&mut self) {
+        self.has_retry = true;
+        self.is_partial = true;
+    }
+
+    fn explain_retry(&mut self, message: &str) {
+        if let Some(case) = self.retried.last_mut() {
+            case.explain(message);
         }
     }
 
@@ -185,8 +206,8 @@ impl Runners {
 
     /// `None` if the output has no trace of a runner.
     ///
-    /// After status 0 only the last runner's last summary of each package counts. An earlier one is that of an attempt which
-    /// the command has repeated, of another suite behind a pipe, or something that a test has printed.
+    /// After status 0, a summary counts if it is the last one, or that of a package which was tested again. Any other may be that
+    /// of a repeated attempt, of another suite behind a pipe, or something that a test has printed.
     pub fn finish(mut self, has_status_0: bool) -> Option<Cases> {
         self.step(|runner, log| runner.end(log));
 
@@ -211,24 +232,39 @@ impl Runners {
         for Reader { log, last_summary, .. } in readers {
             cases.is_partial |= log.is_partial;
             cases.has_stopped |= log.is_partial;
-            cases.has_retry |= log.has_retry;
+            cases.has_failure |= log.has_retry;
             cases.passed =
                 cases.passed.filter(|_| !log.lacks_passed).map(|sum| sum.saturating_add(log.passed));
 
-            let is_final = |part: &Part| part.has_summary && !part.is_repeated && last_summary == last;
             for part in log.parts {
-                if has_status_0 && !is_final(&part) {
-                    let is_retried = part.is_repeated && !part.scope.is_empty();
-                    cases.has_earlier_failure |= part.has_summary && !is_retried;
-                    continue;
+                let is_certain = if part.is_repeated { !part.scope.is_empty() } else { last_summary == last };
+                if !has_status_0 || part.has_summary && is_certain {
+                    cases.has_failure = true;
+                    cases.is_partial |= !part.is_complete();
+                    cases.failed.extend(part.failed);
+                } else if part.has_summary {
+                    cases.earlier.get_or_insert_default().extend(part.failed);
                 }
-
-                cases.has_failure = true;
-                cases.is_partial |= !part.is_complete();
-                cases.failed.extend(part.failed);
             }
+            add_retried(&mut cases.failed, log.retried);
         }
         Some(cases)
+    }
+}
+
+/// A test that has failed in the end is on the list already. The report of an attempt can lack the beginning of its name.
+fn add_retried(failed: &mut Vec<Case>, retried: Vec<Case>) {
+    let words = |case: &Case| {
+        let all = case.name.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        String::from_iter(all.filter(|word| !word.is_empty()).flat_map(|word| [" ", word]))
+    };
+    let listed = Vec::from_iter(failed.iter().map(words));
+
+    for case in retried {
+        let own = words(&case);
+        if !listed.iter().any(|name| name.ends_with(&own)) {
+            failed.push(case);
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use checker::commands::cases::{Case, Cases};
 use history::{Caveat, NodeId};
-use workloads::commands::results::{TestResults, quoted};
+use workloads::commands::results::TestResults;
 use workloads::commands::{Source, Step};
 
 use super::CommandLoad;
@@ -20,10 +20,6 @@ const STOPPING_OPTIONS: [&str; 3] = ["-failfast", "--failfast", "--bail"];
 
 /// With these, a command repeats its failed tests.
 const RETRY_WORDS: [&str; 4] = ["||", "--lf", "--last-failed", "--onlyFailures"];
-/// With this, gotestsum writes a case for each attempt.
-const RETRY_OPTION: &str = "--rerun-fails";
-const VISIBLE_RETRIES: &str = "if the runner retries tests, let it write `flakyFailure` (Gradle: `mergeReruns = true`) or keep \
-    its output; otherwise keep its exit status, with `set -o pipefail`";
 const EARLIER_FAILURE: &str = "an earlier summary in its output has failed tests; use `set -o pipefail`";
 
 /// Which commands write the named files. Others, such as one that only prepares, need not.
@@ -56,36 +52,31 @@ impl CommandLoad {
         &self,
         command: &Command,
         (number, awaited): (u64, Option<Awaited>),
-        shown: Option<Cases>,
+        mut shown: Option<Cases>,
         has_status_0: bool,
     ) -> anyhow::Result<Option<TestResults>> {
         let has_word = |wanted: &[&str]| {
             self.launch.typed_words(command).iter().any(|word| wanted.contains(&word.as_str()))
         };
-        let mut has_earlier_failure = shown.as_ref().is_some_and(|cases| cases.has_earlier_failure);
+        if has_word(&RETRY_WORDS) {
+            shown.iter_mut().for_each(Cases::count_earlier);
+        }
+        let has_earlier_failure = shown.as_ref().is_some_and(|cases| cases.earlier.is_some());
 
         let mut unread = None;
         let mut cases = shown;
         if let Some((awaited, path)) = awaited.zip(self.commands.junit.as_ref()) {
             let was_alone = awaited.was_alone;
-            let mut written = tokio::task::spawn_blocking(move || awaited.files.read()).await?;
+            let written = tokio::task::spawn_blocking(move || awaited.files.read()).await?;
 
             let is_alone = was_alone && self.started.load(Ordering::Relaxed) == number + 1;
             let is_shared = !is_alone && !path.contains("{seed}");
             unread = self.problem(command, &written, is_shared, has_status_0);
             unread = unread.map(|why| format!("cannot read the JUnit results in {path}: {why}"));
 
-            if let Some(written) = &mut written.cases {
-                let asks_for_retry =
-                    self.launch.typed_words(command).iter().any(|word| word.starts_with(RETRY_OPTION));
-                unread = unread.or(sort_repeated(written, cases.as_ref(), asks_for_retry, has_status_0));
-
-                // Gradle prints the failed attempts of a test like any failure.
-                has_earlier_failure &= !written.has_retry;
-            }
             cases = combined(written.cases, cases);
         }
-        if has_earlier_failure && !has_word(&RETRY_WORDS) {
+        if has_earlier_failure {
             unread.get_or_insert_with(|| EARLIER_FAILURE.to_owned());
         }
         if cases.is_none() && unread.is_none() {
@@ -136,34 +127,6 @@ impl CommandLoad {
     }
 }
 
-/// Decides about the tests that have failed and then passed. Returns a clause if they are in doubt.
-fn sort_repeated(
-    written: &mut Cases,
-    shown: Option<&Cases>,
-    asks_for_retry: bool,
-    has_status_0: bool,
-) -> Option<String> {
-    let mut repeated = std::mem::take(&mut written.repeated);
-    repeated.retain(|case| written.failed.iter().all(|other| other.name != case.name));
-    let first = quoted(&repeated.first()?.name);
-
-    let is_shown =
-        shown.is_some_and(|shown| Cases::distinct(&shown.failed) > Cases::distinct(&written.failed));
-    let is_retried = asks_for_retry || shown.is_some_and(|shown| shown.has_retry);
-    if is_retried && !is_shown {
-        return None;
-    }
-    if has_status_0 && !is_shown {
-        return Some(format!(
-            "the test {first} has both failed and passed, and nothing shows a retry; {VISIBLE_RETRIES}"
-        ));
-    }
-
-    written.failed.append(&mut repeated);
-    written.has_failure = true;
-    None
-}
-
 /// The files have the better names. The output can show that the runner stopped early, or a failure that they lack.
 fn combined(written: Option<Cases>, shown: Option<Cases>) -> Option<Cases> {
     match (written, shown) {
@@ -190,24 +153,6 @@ fn combined(written: Option<Cases>, shown: Option<Cases>) -> Option<Cases> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn test_that_fails_and_passes_needs_a_sign_of_a_retry() {
-        let sorted = |shown: Option<Cases>, asks_for_retry, has_status_0| {
-            let mut written = Cases { repeated: vec![Case::new("TestTotal")], ..Cases::default() };
-            let doubt = sort_repeated(&mut written, shown.as_ref(), asks_for_retry, has_status_0);
-            (written.failed.len(), doubt.is_some_and(|doubt| doubt.contains("`TestTotal`")))
-        };
-        let retried = || Some(Cases { has_retry: true, ..Cases::default() });
-        let failed = Some(Cases { failed: vec![Case::new("TestTotal")], ..Cases::default() });
-
-        assert_eq!(sorted(None, false, true), (0, true));
-        assert_eq!(sorted(None, true, true), (0, false));
-        assert_eq!(sorted(retried(), false, true), (0, false));
-        assert_eq!(sorted(retried(), false, false), (0, false));
-        assert_eq!(sorted(None, false, false), (1, false));
-        assert_eq!(sorted(failed, false, true), (1, false));
-    }
 
     #[test]
     fn list_of_a_file_is_incomplete_if_the_output_has_another_failed_test() {

@@ -188,11 +188,10 @@ impl Runner for Go {
     }
 }
 
-/// With `--rerun-fails` its list has every attempt. A test has finally failed if it did so in the last run.
+/// With `--rerun-fails` its list has every attempt.
 #[derive(Default)]
 pub(super) struct Gotestsum {
-    /// Each with the number of its rerun.
-    attempts: Vec<(u64, Case, Messages)>,
+    attempts: Vec<(Case, Messages)>,
     is_in_failure: bool,
 }
 
@@ -202,36 +201,29 @@ impl Gotestsum {
         let mut words = rest.split(' ');
         let package = words.next().unwrap_or_default();
         let test = words.next().unwrap_or_default();
-        let rerun = words.nth(1).and_then(|number| number.strip_suffix(')')?.parse().ok());
 
         self.is_in_failure = self.attempts.len() < MOST_ENTRIES;
         log.is_partial |= !self.is_in_failure || test.is_empty() || rest.ends_with("(unknown)");
         if self.is_in_failure {
             let name = format!("{package}.{test}");
             let case = Case::new(name.trim_matches('.'));
-            self.attempts.push((rerun.unwrap_or(0), case, Messages::default()));
+            self.attempts.push((case, Messages::default()));
         }
     }
 
     fn close(&mut self, counts: &Counts<'_>, log: &mut Log) {
-        let reruns = counts.sum(&["runs"]).saturating_sub(1);
-        if reruns > 0 {
+        if counts.sum(&["runs"]) > 1 {
             // Each run has a summary of its own.
-            *log = Log {
-                summaries: log.summaries,
-                is_partial: log.is_partial,
-                has_retry: true,
-                ..Log::default()
-            };
+            *log = Log { summaries: log.summaries, is_partial: log.is_partial, ..Log::default() };
         }
 
         let failures = counts.sum(&["failure"]);
         let errors = counts.sum(&["error"]);
         log.is_partial |= errors > 0 || !self.attempts.is_empty() && self.attempts.len() as u64 != failures;
 
-        let last = self.attempts.drain(..).filter(|(rerun, ..)| *rerun == reruns);
-        let failed = without_parents(last.map(|(_, case, lines)| case.with_message(&lines.text())).collect());
-        let has_failure = !failed.is_empty() || reruns == 0 && failures > 0;
+        let attempts = self.attempts.drain(..).map(|(case, lines)| case.with_message(&lines.text()));
+        let failed = without_parents(attempts.collect());
+        let has_failure = !failed.is_empty() || failures > 0;
         failed.into_iter().for_each(|case| log.fail(case));
 
         let passed = counts.sum(&["test"]).saturating_sub(failures + counts.sum(&["skipped"]));
@@ -253,7 +245,7 @@ impl Runner for Gotestsum {
             // Some formats have shown each failure when it happened.
             self.attempts.clear();
         } else if !line.starts_with("✖ ")
-            && let Some((.., messages)) = self.attempts.last_mut().filter(|_| self.is_in_failure)
+            && let Some((_, messages)) = self.attempts.last_mut().filter(|_| self.is_in_failure)
         {
             log.is_partial |= line.starts_with("panic: ");
             messages.read(line);

@@ -7,11 +7,11 @@ pub(super) struct Surefire {
     /// The plugin and the module.
     scope: String,
     awaits_message: bool,
-    /// Whether these lines list the tests that passed in a rerun.
-    is_in_flakes: bool,
+    /// Whether the attempts of a test were listed since the last summary.
+    has_attempts: bool,
 }
 
-/// The numbers of `Tests run: 7, Failures: 2, Errors: 1, Skipped: 1`. The line of a single class goes on with a time.
+/// The numbers of `Tests run: 7, Failures: 2, Errors: 1, Skipped: 1, Flakes: 1`. The line of a single class goes on with a time.
 fn totals(text: &str) -> Option<Vec<u64>> {
     let number = |item: &str| item.split_once(": ")?.1.parse::<u32>().ok().map(u64::from);
     text.starts_with("Tests run: ").then(|| text.split(", ").map(number).collect())?
@@ -25,9 +25,10 @@ impl Runner for Surefire {
         let text = ["[ERROR] ", "[WARNING] ", "[INFO] "].iter().find_map(|level| line.strip_prefix(level));
         let text = text.unwrap_or(line);
 
-        if let Some([run, failures, errors, skipped, ..]) = totals(text).as_deref() {
-            self.is_in_flakes = false;
-            log.close(&self.scope, failures + errors, run.saturating_sub(failures + errors + skipped));
+        if let Some([run, failures, errors, skipped, flakes @ ..]) = totals(text).as_deref() {
+            let failed = failures + errors + flakes.first().unwrap_or(&0);
+            self.has_attempts = false;
+            log.close(&self.scope, failed, run.saturating_sub(failed + skipped));
         } else if text.ends_with("<<< FAILURE!") || text.ends_with("<<< ERROR!") {
             if let Some((name, _)) =
                 text.split_once("Time elapsed:").filter(|_| !text.starts_with("Tests run:"))
@@ -40,23 +41,23 @@ impl Runner for Surefire {
             text.clone_into(&mut self.scope);
         } else if matches!(line, "[INFO] No tests to run." | "[INFO] Tests are skipped.") {
             log.close(&self.scope, 0, 0);
-        } else if matches!(text, "Flakes:" | "Flaked tests:") {
-            self.is_in_flakes = true;
-        } else if self.is_in_flakes {
-            // Before version 3, a test is `method(Class)`, and here `Class.method(Class)`.
-            let is_flake = |name: &str| {
-                text.strip_suffix(name)
-                    .is_some_and(|rest| rest.is_empty() || name.ends_with(')') && rest.ends_with('.'))
-            };
-            log.open().failed.retain(|case| !is_flake(&case.name));
+        } else if text.starts_with("  Run 1: ") {
+            self.has_attempts = true;
         } else if line.starts_with("[ERROR] ") {
             log.is_partial |=
                 text.contains("The forked VM terminated") || text.starts_with("COMPILATION ERROR");
         }
     }
+
+    /// A summary with nothing but flakes is a warning, which `mvn -q` hides.
+    fn end(&mut self, log: &mut Log) {
+        if self.has_attempts && log.parts.last().is_some_and(|part| !part.has_summary) {
+            log.close_uncounted(&self.scope, true, None);
+        }
+    }
 }
 
-/// It has a summary only after a failure.
+/// It has a summary only after a failure. The plugin for retries prints the failed attempts like any failure.
 #[derive(Default)]
 pub(super) struct Gradle {
     awaits_message: bool,
@@ -75,9 +76,6 @@ impl Runner for Gradle {
         } else if let Some(counts) = Counts::of(line, ", ").filter(is_summary) {
             let failed = counts.sum(&["failed"]);
             log.close("", failed, counts.sum(&["test"]).saturating_sub(failed + counts.sum(&["skipped"])));
-        } else if line.starts_with("BUILD SUCCESSFUL") && log.summaries > 0 {
-            // The plugin for retries prints the failed attempts like any failure.
-            log.close_uncounted("", false, None);
         }
     }
 }

@@ -11,6 +11,8 @@ pub(super) struct Jest {
     file: Option<String>,
     has_failed_file: bool,
     awaits_message: bool,
+    /// Whether the next line is the message of a failed attempt. Jest shows those only with `logErrorsBeforeRetry`.
+    awaits_attempt: bool,
 }
 
 impl Runner for Jest {
@@ -19,8 +21,16 @@ impl Runner for Jest {
             log.explain(line);
         }
 
+        if std::mem::take(&mut self.awaits_attempt) {
+            log.explain_retry(line);
+        }
+
         // With colours, the word has a blank on each side.
-        if let Some(file) = line.trim_start().strip_prefix("FAIL ").filter(|_| indent(line) <= 1) {
+        if let Some(test) = line.strip_prefix(" LOGGING RETRY ERRORS ") {
+            log.retry(Case::new(test.trim_start()));
+        } else if line == " RETRY 1" {
+            self.awaits_attempt = true;
+        } else if let Some(file) = line.trim_start().strip_prefix("FAIL ").filter(|_| indent(line) <= 1) {
             let file = before_time(file).unwrap_or(file).trim_start();
             self.file = Some(file.trim_start_matches("./").to_owned());
         } else if line.trim_start().starts_with("PASS ") && indent(line) <= 1 {
@@ -70,6 +80,13 @@ fn vitest_counts(text: &str) -> Option<(Counts<'_>, bool)> {
     Some((counts, is_all))
 }
 
+/// The test in `✓ NAME 7ms (retry x1)`. Not every reporter has that suffix.
+fn vitest_retry(text: &str) -> Option<&str> {
+    let (test, _) = text.strip_prefix("✓ ")?.rsplit_once(" (retry x")?;
+    let is_time = |word: &str| word.strip_suffix("ms").is_some_and(|number| number.parse::<u32>().is_ok());
+    Some(test.rsplit_once(' ').filter(|(_, last)| is_time(last)).map_or(test, |(name, _)| name).trim())
+}
+
 impl Runner for Vitest {
     fn read(&mut self, line: &str, log: &mut Log) {
         let text = line.trim_start();
@@ -86,7 +103,9 @@ impl Runner for Vitest {
         log.latest().iter_mut().rev().take(unexplained).for_each(|case| case.explain(text));
 
         let has_failed_file = self.has_failed_file.take();
-        if let Some((files, is_all)) = text.strip_prefix("Test Files ").and_then(vitest_counts) {
+        if let Some(test) = vitest_retry(text) {
+            log.retry(Case::new(test));
+        } else if let Some((files, is_all)) = text.strip_prefix("Test Files ").and_then(vitest_counts) {
             log.is_partial |= !is_all;
             self.has_failed_file = Some(files.sum(&["failed"]) > 0);
         } else if let Some((counts, is_all)) = text.strip_prefix("Tests  ").and_then(vitest_counts) {

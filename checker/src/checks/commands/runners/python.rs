@@ -1,5 +1,8 @@
 //! The output of pytest and unittest.
 
+mod retries;
+
+use self::retries::Retries;
 use super::{Case, Counts, Log, MOST_ENTRIES, Runner};
 
 /// A summary of pytest has at least one of these. Plugins add others.
@@ -16,6 +19,7 @@ pub(super) struct Pytest {
     /// Whether failed tests are being listed. Under `-qq` no summary follows them.
     is_in_list: bool,
     sections: Vec<Section>,
+    retries: Retries,
 }
 
 struct Section {
@@ -76,6 +80,7 @@ impl Pytest {
     }
 
     fn close(&mut self, counts: &Counts<'_>, log: &mut Log) {
+        self.retries.close(counts.sum(&["rerun", "retried"]), log);
         self.end_list(log);
         log.close("", counts.sum(&["failed", "error"]), counts.sum(&["passed", "xpassed"]));
     }
@@ -118,6 +123,7 @@ impl Runner for Pytest {
                 || file.contains('.') && rest[file.len()..].starts_with("::")
         };
 
+        self.retries.read(line, log);
         self.has_begun |= line.ends_with("%]") || line.starts_with("===") && line.ends_with("===");
         if let Some(counts) = pytest_summary(line).filter(|counts| self.is_own(counts)) {
             self.close(&counts, log);
@@ -140,11 +146,15 @@ impl Runner for Pytest {
     }
 
     fn end(&mut self, log: &mut Log) {
+        let has_retry = self.retries.close(0, log);
         if self.is_in_list
             && log.parts.last().is_some_and(|part| !part.has_summary && !part.failed.is_empty())
         {
             self.end_list(log);
             log.close_uncounted("", true, None);
+        } else if has_retry {
+            let has_failure = !log.open().failed.is_empty();
+            log.close_uncounted("", has_failure, None);
         }
     }
 }

@@ -129,7 +129,7 @@ impl Runner for Cargo {
     }
 }
 
-/// It lists the final failures after its summary.
+/// It lists the failed and the flaky tests after its summary.
 #[derive(Default)]
 pub(super) struct Nextest {
     is_in_list: bool,
@@ -146,17 +146,21 @@ impl Runner for Nextest {
 
         if status == "Summary" {
             let Some((run, counts)) = rest.split_once(" run: ") else { return };
+            // `2 passed (1 slow, 1 flaky), 2 failed`
+            let flaky = counts.split(['(', ',', ')']).find_map(|item| item.trim().strip_suffix(" flaky"));
+            let flaky = flaky.and_then(|number| number.parse::<u32>().ok()).map_or(0, u64::from);
+
             let items = counts.split(", ").filter_map(|item| Counts::of(item, ", ")).flat_map(|item| item.0);
             let counts = Counts(items.collect());
 
-            let failed = counts.sum(&["failed", "timed out", "exec failed"]);
+            let failed = counts.sum(&["failed", "timed out", "exec failed"]) + flaky;
             log.is_partial |= run.contains('/');
             log.close("", failed, counts.sum(&["passed"]));
             self.is_in_list = failed > 0;
             return;
         }
 
-        let is_harmless = status.split(' ').any(|word| matches!(word, "PASS" | "FLAKY" | "SKIP" | "SLOW"));
+        let is_harmless = status.split(' ').any(|word| matches!(word, "PASS" | "SKIP" | "SLOW"));
         if self.is_in_list && !is_harmless && status != "LEAK" && !status.contains(char::is_lowercase) {
             let name =
                 rest.strip_prefix('(').and_then(|rest| rest.split_once(") ")).map_or(rest, |(_, name)| name);

@@ -1,5 +1,7 @@
 //! Reads one JUnit file. The format has no standard, so this follows what common runners write.
 
+use std::collections::HashSet;
+
 use checker::commands::cases::{Case, Cases, MOST_TESTS, without_parents};
 use checker::commands::runners::go_message_in;
 use quick_xml::events::{BytesStart, Event};
@@ -26,8 +28,6 @@ struct Test {
     is_skipped: bool,
     /// Node and Catch2 have both `skipped` and `failure` for a test that is expected to fail.
     may_fail: bool,
-    /// Whether it has the failures of its earlier attempts.
-    is_retry: bool,
     /// Whether an attribute says that it has failed, and no element has yet.
     has_failed_status: bool,
 }
@@ -38,6 +38,8 @@ struct Element {
     suite: Option<String>,
     /// The failures that a suite counts, if it does.
     declared: Option<u64>,
+    /// The same for its tests.
+    tests: Option<usize>,
     seen_before: u64,
 }
 
@@ -48,8 +50,9 @@ struct File {
     /// The failures of the present suite, and of those before it.
     recent: Vec<Case>,
     failed: Vec<Case>,
+    /// The names in the present suite, and the passed tests whose name an earlier one had.
+    names: HashSet<String>,
     repeated: Vec<Case>,
-    has_retry: bool,
     passed: u64,
     is_partial: bool,
     /// The elements so far that a suite can count as failures.
@@ -68,14 +71,12 @@ pub(super) fn read(bytes: &[u8], cases: &mut Option<Cases>) -> Result<(), Error>
         return result;
     }
     file.end_test();
-    file.end_suite();
+    file.end_suite(None);
     while !file.open.is_empty() {
         file.close();
     }
 
     let cases = cases.get_or_insert_default();
-    cases.has_retry |= file.has_retry;
-    cases.repeated.extend(without_parents(file.repeated));
     cases.has_failure |= file.lacks_failure || !file.failed.is_empty();
     cases.is_partial |= file.lacks_failure || file.is_partial || result.is_err();
     cases.passed = Some(cases.passed.unwrap_or(0) + file.passed);
@@ -83,7 +84,6 @@ pub(super) fn read(bytes: &[u8], cases: &mut Option<Cases>) -> Result<(), Error>
     cases.failed.append(&mut file.failed);
     cases.is_partial |= cases.failed.len() > 2 * MOST_TESTS;
     cases.failed.truncate(2 * MOST_TESTS);
-    cases.repeated.truncate(2 * MOST_TESTS);
     result
 }
 
@@ -149,21 +149,17 @@ impl File {
 
     fn start(&mut self, element: &BytesStart<'_>) {
         let get = |key| attribute(element, key);
-        let mut opened = Element { suite: None, declared: None, seen_before: self.seen };
+        let mut opened = Element { suite: None, declared: None, tests: None, seen_before: self.seen };
 
         match element.local_name().as_ref() {
             name @ (b"testsuites" | b"testsuite") => {
                 let numbers =
                     ["failures", "errors"].into_iter().filter_map(|key| get(key)?.parse::<u32>().ok());
                 opened.declared = numbers.map(u64::from).reduce(u64::saturating_add);
+                opened.tests = get("tests").and_then(|number| number.parse().ok());
                 opened.suite = get("name").filter(|_| name == b"testsuite");
             }
             b"testcase" => self.test = Some(self.test_of(element)),
-            b"flakyFailure" | b"flakyError" | b"rerunFailure" | b"rerunError" => {
-                self.seen += 1;
-                self.has_retry = true;
-                self.test.iter_mut().for_each(|test| test.is_retry = true);
-            }
             b"skipped" => {
                 // pytest has both elements for a skipped test whose teardown fails, and counts that.
                 let is_uncounted = self.open.iter().rev().find_map(|open| open.declared) == Some(0);
@@ -174,7 +170,7 @@ impl File {
                     test.may_fail |= is_marked || is_uncounted;
                 }
             }
-            b"failure" | b"error" => {
+            b"failure" | b"error" | b"flakyFailure" | b"flakyError" | b"rerunFailure" | b"rerunError" => {
                 self.seen += 1;
                 self.is_partial |= self.test.is_none();
                 let test = self.test.get_or_insert_default();
@@ -222,6 +218,7 @@ impl File {
     }
 
     fn end(&mut self, element: &[u8]) {
+        let tests = self.open.last().and_then(|open| open.tests);
         self.close();
         if let Some(((text, is_of_go), test)) = self.text.take().zip(self.test.as_mut()) {
             self.is_partial |= is_of_go && text.lines().any(|line| line.starts_with("panic: "));
@@ -238,7 +235,7 @@ impl File {
             b"failure" | b"error" if self.test.as_ref().is_some_and(|test| test.case.name.is_empty()) => {
                 self.end_test()
             }
-            b"testsuite" => self.end_suite(),
+            b"testsuite" => self.end_suite(tests),
             _ => {}
         }
     }
@@ -246,6 +243,7 @@ impl File {
     fn end_test(&mut self) {
         let Some(test) = self.test.take() else { return };
         self.seen += u64::from(test.has_failed_status);
+        let is_repeated = !self.names.insert(test.case.name.clone());
 
         if (test.has_failed || test.has_failed_status) && !test.may_fail {
             if self.recent.len() + self.failed.len() < 2 * MOST_TESTS {
@@ -255,16 +253,19 @@ impl File {
             }
         } else if !test.is_skipped {
             self.passed += 1;
-
-            // gotestsum and Gradle have a case for each attempt. So has `go test -count`, and two tests can have one name.
-            let earlier = Vec::from_iter(self.recent.extract_if(.., |case| case.name == test.case.name));
-            if !test.is_retry && self.repeated.len() < 2 * MOST_TESTS {
-                self.repeated.extend(earlier);
+            if is_repeated && self.repeated.len() < 2 * MOST_TESTS {
+                self.repeated.push(test.case);
             }
         }
     }
 
-    fn end_suite(&mut self) {
+    /// `tests` is how many the suite counts.
+    fn end_suite(&mut self, tests: Option<usize>) {
+        // pytest writes an empty case for each failed attempt, and counts the test once. `go test -count` counts each case.
+        let mut repeated = std::mem::take(&mut self.repeated);
+        if tests == Some(std::mem::take(&mut self.names).len()) {
+            self.recent.append(&mut repeated);
+        }
         self.failed.extend(without_parents(std::mem::take(&mut self.recent)));
     }
 }
@@ -287,13 +288,13 @@ mod tests {
     const XML: &str = "<testsuites><testsuite name='shop'><testcase classname='a' name='Flaky'><failure/></testcase>\
         <testcase classname='a' name='Tötal/1'><failure message='Failed'>a.go:5: 99 &lt; <![CDATA[100]]></failure></testcase>\
         <testcase classname='a' name='Tötal'><failure message='Failed'>--- FAIL: Tötal (0.00s)</failure></testcase>\
-        <testcase classname='a' name='Flaky'/><testcase classname='a' name='rerun'><flakyFailure/></testcase>\
+        <testcase classname='a' name='Flaky'/><testcase classname='a' name='rerun'><flakyFailure message='lost'/></testcase>\
         <testcase classname='test' name='later'><skipped type='todo'/><failure/></testcase>\
         <testcase classname='test' name='twice'><error message='no'/></testcase><testcase classname='test' name='twice'/>\
         </testsuite></testsuites>";
 
     #[test]
-    fn list_has_the_final_failures_in_each_encoding() {
+    fn list_has_every_failed_attempt_in_each_encoding() {
         let latin = format!("<?xml version='1.0' encoding='ISO-8859-1'?>{XML}")
             .chars()
             .map(|one| one as u8)
@@ -307,12 +308,11 @@ mod tests {
             let cases = cases.unwrap();
             let failed =
                 Vec::from_iter(cases.failed.iter().map(|case| format!("{}: {}", case.name, case.message)));
-            assert_eq!(failed, ["a.Tötal/1: a.go:5: 99 < 100"]);
             assert_eq!(
-                Vec::from_iter(cases.repeated.iter().map(|case| &case.name)),
-                ["a.Flaky", "shop › twice"]
+                failed,
+                ["a.Flaky: ", "a.Tötal/1: a.go:5: 99 < 100", "a.rerun: lost", "shop › twice: no"]
             );
-            assert_eq!((cases.passed, cases.is_partial), (Some(3), false));
+            assert_eq!((cases.passed, cases.is_partial), (Some(2), false));
         }
     }
 
@@ -349,14 +349,18 @@ mod tests {
                 "<testcase name='a'><skipped message='TEST_CASE tagged with !mayfail'/><failure/></testcase>",
                 false,
             ),
-            ("<testcase name='a'><failure/></testcase><testcase name='a'><flakyFailure/></testcase>", false),
+            ("<testcase name='a'><failure/></testcase><testcase name='a'/>", true),
+            ("<testcase name='a'><flakyError><stackTrace>x</stackTrace></flakyError></testcase>", true),
+            ("<testcase name='a'><rerunFailure/></testcase>", true),
+            ("<testsuite tests='1'><testcase name='a'/><testcase name='a'/></testsuite>", true),
+            ("<testsuite tests='2'><testcase name='a'/><testcase name='a'/></testsuite>", false),
+            ("<testsuite><testcase name='a'/><testcase name='a'/></testsuite>", false),
         ];
         for (suites, has_failure) in table {
             let mut cases = None;
             read(format!("<testsuites>{suites}</testsuites>").as_bytes(), &mut cases).unwrap();
 
-            let cases = cases.unwrap();
-            assert_eq!((cases.has_failure, cases.repeated.len()), (has_failure, 0), "{suites}");
+            assert_eq!(cases.unwrap().has_failure, has_failure, "{suites}");
         }
     }
 

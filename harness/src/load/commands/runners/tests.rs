@@ -19,7 +19,7 @@ fn results(output: &str, has_status_0: bool) -> TestResults {
 }
 
 #[test]
-fn each_runner_gives_its_finally_failed_tests_whatever_the_status() {
+fn each_runner_gives_its_failed_tests_whatever_the_status() {
     let mut all = String::new();
     for example in OUTPUTS.split(">>> ").skip(1) {
         let (command, output) = example.split_once('\n').unwrap();
@@ -64,7 +64,43 @@ fn failed_test_behind_a_pipe_is_not_lost() {
 
     let mut runners = RunnerOutput::default();
     runners.read(b"FAILED a.py::test\n1 failed in 0.1s\n1 passed in 0.1s\n");
-    assert!(runners.finish(true).unwrap().has_earlier_failure);
+    let mut cases = runners.finish(true).unwrap();
+    assert!(cases.earlier.is_some() && !cases.has_failure);
+
+    cases.count_earlier();
+    assert!(cases.has_failure && cases.failed[0].name == "a.py::test");
+}
+
+#[test]
+fn attempt_that_was_repeated_is_a_failure() {
+    let gradle = "Orders > areKept() FAILED\n    lost\n3 tests completed, 1 failed\nBUILD SUCCESSFUL in 1s";
+    let quiet_maven =
+        "[ERROR] a.B.kept -- Time elapsed: 0.1 s <<< FAILURE!\nlost\n[ERROR]   Run 1: B.kept:1 lost";
+
+    for (output, name) in [
+        (".R.   [100%]", None),
+        ("2 passed, 1 rerun in 0.02s", None),
+        ("[gw0] [ 50%] RERUN a.py::kept\n2 passed, 1 rerun in 0.02s", Some("a.py::kept")),
+        ("--- FAIL: TestA (0.00s)\nFAIL\nFAIL\ta\t0.1s\nok  \ta\t0.1s", Some("a.TestA")),
+        ("=== Failed\n=== FAIL: a TestA (0.00s)\nDONE 2 runs, 3 tests, 1 failure in 0.4s", Some("a.TestA")),
+        ("Summary [ 0.2s] 2 tests run: 2 passed (1 slow, 1 flaky)\nFLAKY 2/2 [ 0.1s] a kept", Some("a kept")),
+        (" ✓ a.mjs > kept 7ms (retry x1)\n Tests  2 passed (2)", Some("a.mjs > kept")),
+        (gradle, Some("Orders > areKept()")),
+        (quiet_maven, Some("a.B.kept")),
+    ] {
+        let found = results(output, true);
+        assert!(found.has_failure, "{output}");
+        assert_eq!(found.failed.first().map(|test| test.name.as_str()), name, "{output}");
+    }
+}
+
+#[test]
+fn attempts_of_a_test_that_fails_in_the_end_leave_the_list_complete() {
+    let is_complete = |marks: &str| {
+        results(&format!("{marks} [100%]\nFAILED a.py::kept\n1 failed, 1 passed, 2 rerun in 0.1s"), false)
+            .is_complete
+    };
+    assert_eq!([".RRF", "R.RF"].map(is_complete), [true, false]);
 }
 
 #[test]
