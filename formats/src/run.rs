@@ -104,8 +104,12 @@ pub fn raft_traces(paths: &RunPaths, nodes: &[NodeId]) -> Vec<Trace> {
 
 /// The node of each exit that `restart` excused.
 pub fn excused_nodes(entries: &[RunEntry]) -> impl Iterator<Item = &NodeId> {
-    entries.iter().filter_map(|entry| match &entry.event {
-        RunEvent::Exited { node, .. } if entry.excused_by.is_some() || entry.is_restarted => Some(node),
+    let is_by_policy = |entry: &RunEntry| {
+        let is_late = entry.failed_at == Some(history::Occasion::LostConnection);
+        entry.excused_by.is_some() || entry.is_restarted || is_late
+    };
+    entries.iter().filter_map(move |entry| match &entry.event {
+        RunEvent::Exited { node, .. } if is_by_policy(entry) => Some(node),
         _ => None,
     })
 }

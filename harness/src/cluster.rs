@@ -220,6 +220,7 @@ impl RunCluster {
         let addresses = AddressBlock::claim()?;
         let links = links(plan, &jobs, &processes, paths, sink).await?;
         links.follow_faults(sink.activity());
+        processes.follow_links(&links);
         let stop_faults = stop_faults::is_offered(plan)
             .then(|| StopFaults::start(paths, sink, &links, target.start_timeout()))
             .transpose()?;

@@ -67,6 +67,8 @@ pub enum Occasion {
     StopSignal,
     /// An outage of a role that it needs, whose length the user had not chosen.
     LongOutage,
+    /// It has a restart policy, and a role that it needs had answered it nothing since a fault cut their connection.
+    LostConnection,
 }
 
 impl RunEntry {

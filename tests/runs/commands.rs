@@ -257,13 +257,13 @@ mod long {
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
-    fn ordinary_test_that_keeps_failing_after_the_heal_is_a_violation() {
+    fn ordinary_test_that_keeps_failing_after_an_interrupted_execution_is_a_doubt() {
         let dir = system("");
         dir.write("script", "#!/bin/sh\n./add && ./verify");
         let line = format!("run counter.toml --test ./script --setting forgets {KILLS}");
         assert_has(
-            &dir.judged(RunOutcome::Violation, &line).reason,
-            &["`run` ended with", "No fault was active during it"],
+            &dir.judged(RunOutcome::Unknown, &line).reason,
+            &["lost some additions", "was interrupted", "`final`"],
         );
     }
 

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use history::NodeId;
 use machine::links::LinkService;
 use nemesis::Cluster;
+use targets::Readiness;
 
 use super::RunCluster;
 use super::network::NO_PORT;
@@ -31,6 +32,18 @@ impl RunCluster {
             refusal = Some(format!("a read of shakedown failed through {}", error.lines().next()?));
         }
         refusal
+    }
+
+    /// A node that was started again, and has not passed its probe yet. One that only connects says no more than a link.
+    pub(crate) fn unready_node(&self) -> Option<NodeId> {
+        let has_probe = |node: &NodeId| {
+            let awaits_line = matches!(self.described(node).readiness, Readiness::Listening { log: Some(_) });
+            awaits_line || !self.probe_of(node).only_connects()
+        };
+        self.processes
+            .restarting()
+            .into_iter()
+            .find(|node| self.processes.is_running(node) && has_probe(node))
     }
 
     /// A node that has crashed, or was removed, is not waited for.
@@ -76,6 +89,11 @@ impl RunCluster {
         let own =
             self.links.services().into_iter().filter(|(link, _)| link.source.node().is_some_and(is_worker));
         own.filter_map(|(_, service)| service.request.max(service.answer)).max()
+    }
+
+    /// Whether a role has several nodes that report their leader.
+    pub(crate) fn elects_leaders(&self) -> bool {
+        self.roles.all().iter().any(|role| role.nodes.len() > 1 && self.reports_of(role).leader)
     }
 
     /// The time after a heal in which a node can cause another election. One takes up to two election timeouts.

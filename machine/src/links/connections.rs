@@ -4,15 +4,16 @@
 //! link explains from one that it does not. A fault can also keep a connection *silent* beyond its heal.
 //!
 //! Many protocols end with a message that has no reply, after which the server closes. So the end of an answered connection is
-//! a break only if the faults have changed since it was opened, and a request is unanswered only after [`PATIENCE`].
+//! a break only if the faults have changed since it was opened, and a request is unanswered only after [`PATIENCE`]. Other
+//! servers close right after their only response, as in HTTP/1.0. That is a break only if the source sends again.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::{Link, Links};
+use super::{Inner, Link, Links};
 use crate::{FaultActivity, FaultPeriod};
 
 /// The shortest wait that a client is assumed to give up.
@@ -32,6 +33,10 @@ pub struct LinkService {
     pub answer: Option<Instant>,
     /// A connection was refused or has broken, or the source has come upon such a connection.
     pub broken: Option<Instant>,
+    /// A fault has ended a connection, or kept it from being opened. What the source does about that has no effect on this time.
+    pub cut: Option<Instant>,
+    /// The proxy did not listen. The kernel has then refused any connection, and nothing shows whether there was one.
+    pub closed_port: Option<Instant>,
     /// The source has sent on a connection that a fault had broken, or that has turned out so.
     pub stale_request: Option<Instant>,
     /// The start of a wait that no answer has ended.
@@ -52,6 +57,8 @@ impl LinkService {
             request: self.request.max(other.request),
             answer: self.answer.max(other.answer),
             broken: self.broken.max(other.broken),
+            cut: self.cut.max(other.cut),
+            closed_port: self.closed_port.max(other.closed_port),
             stale_request: self.stale_request.max(other.stale_request),
             unanswered: self.unanswered.max(other.unanswered),
             waiting: self.waiting.max(other.waiting),
@@ -78,6 +85,11 @@ pub struct RoundTrip {
 impl RoundTrip {
     /// How many a link keeps.
     pub const KEPT: usize = 2048;
+
+    /// Whether it may include a request that was sent after this time.
+    pub fn may_be_asked_after(&self, time: Instant) -> bool {
+        self.answered.min(self.asked + BURST) >= time
+    }
 }
 
 /// A connection whose client waits for a reply that is held.
@@ -95,8 +107,11 @@ struct Connection {
     opened_in: Option<FaultPeriod>,
     waits_since: Option<Instant>,
     is_accepted: bool,
-    is_answered: bool,
+    round_trips: u64,
+    last_answer: Option<Instant>,
     is_broken: bool,
+    /// Whether the destination has ended it right after its only response, and the source has not sent since.
+    may_be_complete: bool,
     is_silent: bool,
 }
 
@@ -106,7 +121,12 @@ impl Connection {
     }
 
     fn unanswered(&self, now: Instant) -> Option<Instant> {
-        self.waits_since.filter(|since| !self.is_answered || now >= *since + PATIENCE)
+        self.waits_since.filter(|since| self.last_answer.is_none() || now >= *since + PATIENCE)
+    }
+
+    fn has_just_had_its_only_response(&self, now: Instant) -> bool {
+        let is_recent = self.last_answer.is_some_and(|answer| now < answer + PATIENCE);
+        self.round_trips == 1 && self.waits_since.is_none() && is_recent
     }
 }
 
@@ -131,8 +151,10 @@ impl Connections {
             opened_in: period,
             waits_since: repeated.and_then(|known| known.waits_since).or(Some(now)),
             is_accepted: false,
-            is_answered: false,
+            round_trips: 0,
+            last_answer: None,
             is_broken: false,
+            may_be_complete: false,
             is_silent: false,
         };
         self.open.insert(id, connection);
@@ -148,6 +170,9 @@ impl Connections {
             self.service.broken = Some(now);
             self.service.stale_request = Some(now);
         }
+        if std::mem::take(&mut connection.may_be_complete) {
+            self.service.cut = Some(now);
+        }
     }
 
     fn answered(&mut self, id: u64, now: Instant) {
@@ -156,8 +181,9 @@ impl Connections {
 
         // A client may have closed its direction, and still read.
         let Some(connection) = self.open.get_mut(&id) else { return };
-        connection.is_answered = true;
+        connection.last_answer = Some(now);
         if let Some(asked) = connection.waits_since.take() {
+            connection.round_trips += 1;
             self.keep(RoundTrip { connection: id, asked, answered: now });
         }
     }
@@ -181,13 +207,21 @@ impl Connections {
             return;
         };
         let has_met_fault = connection.opened_in != period;
-        if connection.is_answered && !has_met_fault && !is_forced {
+        if connection.last_answer.is_some() && !has_met_fault && !is_forced {
             return self.closed(id, now);
         }
 
         connection.is_broken = true;
         connection.is_silent = false;
+        connection.may_be_complete = !is_forced && connection.has_just_had_its_only_response(now);
+        if connection.may_be_complete {
+            return;
+        }
+
         self.service.broken = Some(now);
+        if has_met_fault || is_forced || matches!(period, Some(FaultPeriod::Active { .. })) {
+            self.service.cut = Some(now);
+        }
         if connection.waits_since.take().is_some() && has_met_fault {
             self.service.stale_request = Some(now);
         }
@@ -195,7 +229,7 @@ impl Connections {
 
     /// The source has closed or reset it.
     fn closed(&mut self, id: u64, now: Instant) {
-        let Some(connection) = self.open.remove(&id) else { return };
+        let Some(connection) = self.open.remove(&id).filter(|one| !one.may_be_complete) else { return };
         if connection.is_broken {
             self.service.broken = Some(now);
         } else {
@@ -272,12 +306,30 @@ impl Tracker {
         self.connections.lock().closed(id, Instant::now());
     }
 
+    pub(super) fn port_is_closed(&self) {
+        self.connections.lock().service.closed_port = Some(Instant::now());
+    }
+
     pub(super) fn is_silent(&self, id: u64) -> bool {
         self.connections.lock().open.get(&id).is_some_and(|connection| connection.is_silent)
     }
 }
 
+/// The services of links, for a reader that must not keep the links open.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct WeakLinks(Weak<Inner>);
+
+impl WeakLinks {
+    pub(crate) fn services(&self) -> BTreeMap<Link, LinkService> {
+        self.0.upgrade().map(|inner| Links(inner).services()).unwrap_or_default()
+    }
+}
+
 impl Links {
+    pub(crate) fn downgrade(&self) -> WeakLinks {
+        WeakLinks(Arc::downgrade(&self.0))
+    }
+
     /// Lets the links tell connections that a fault has broken from those that end in order.
     pub fn follow_faults(&self, faults: &FaultActivity) {
         self.0.table.faults.get_or_init(|| faults.clone());
@@ -349,6 +401,7 @@ mod tests {
         let service = connections.service(now);
         let facts = [
             (service.broken > service.answer, "broken"),
+            (service.cut > service.answer, "cut"),
             (service.stale_request.is_some(), "stale"),
             (service.unanswered > service.answer, "unanswered"),
         ];
@@ -365,10 +418,14 @@ mod tests {
             ("ask close answer", ""),
             ("end", "broken"),
             ("ask end", "broken"),
-            ("ask answer ask lose", "broken"),
-            ("ask answer fault end", "broken"),
-            ("ask answer fault end ask", "broken stale"),
-            ("ask answer fault ask end", "broken stale"),
+            ("ask answer ask lose", "broken cut"),
+            ("ask answer wait wait fault end", "broken cut"),
+            ("ask answer ask answer fault end", "broken cut"),
+            ("ask fault answer end close", ""),
+            ("ask answer fault end close", ""),
+            ("ask answer fault end ask", "broken cut stale"),
+            ("ask answer fault ask end", "broken cut stale"),
+            ("ask answer ask lose answer close", "broken"),
             ("ask close", "unanswered"),
             ("ask answer ask wait wait wait", "unanswered"),
             ("ask answer ask wait wait wait close", "unanswered"),

@@ -55,6 +55,7 @@ use switch::Switch;
 use table::Table;
 
 pub use audit::{Bypass, audit_until};
+pub(crate) use connections::WeakLinks;
 pub use connections::{LinkService, RoundTrip, Silent};
 pub use endpoint::{CLIENTS, Endpoint, Link};
 pub use netlink::SockDiag;

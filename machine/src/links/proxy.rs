@@ -95,8 +95,10 @@ impl Proxy {
 
     /// Waits until the node is up, or the link is held.
     async fn listen_again(&self, at: SocketAddr) -> TcpListener {
+        let (clients, _) = self.table.views(&Link::new(Endpoint::Clients, &self.destination), false);
         while self.is_down() {
             sleep(DOWN_INTERVAL).await;
+            clients.tracker.port_is_closed();
         }
         loop {
             match TcpListener::bind(at).await {

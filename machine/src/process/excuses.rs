@@ -1,5 +1,6 @@
 //! Which exits the restart policy `on-failure` excuses: those with a failure status, during or shortly after a
-//! fault on the node, on its links, or on a role that it needs.
+//! fault on the node, on its links, or on a role that it needs. A process may also wait for a timeout of its own first. So it
+//! can exit later, if a fault has cut its connection to a role, and that role has answered it nothing since.
 //!
 //! Faults say here what they hit, before they do. The decision is recorded with the exit, so checking a stored
 //! run gives the same verdict. Log lines are never excused.
@@ -14,7 +15,7 @@ use tokio::time::Instant;
 
 use super::Processes;
 use crate::guardian::{ExitClass, ExitStatus};
-use crate::links::{FaultId, Link, Links, Rule};
+use crate::links::{FaultId, Link, LinkService, Links, Rule, WeakLinks};
 
 /// The number of the crash of a sweep, which has no other faults.
 const CRASH: FaultId = FaultId(0);
@@ -38,7 +39,9 @@ pub(super) enum NoExcuse {
     SignalBehindShell(i32),
     #[display("status 0 is not a failure, so only `always` would restart it")]
     Success,
-    #[display("no fault had hit it, its links or a role that it needs in the {_0:?} before")]
+    #[display(
+        "no fault had hit it, its links or a role that it needs in the {_0:?} before, and it had not lost its connection to such a role"
+    )]
     NoFault(Duration),
 }
 
@@ -51,6 +54,7 @@ pub(super) struct Excuses {
     disturbances: BTreeMap<(u32, Disturbance), Option<Instant>>,
     /// The fault in which nodes may give up.
     long_outage: Option<u32>,
+    links: WeakLinks,
 }
 
 impl Excuses {
@@ -89,6 +93,25 @@ impl Excuses {
 
         let is_own_exit = status.class() == ExitClass::Failure || status == ExitStatus::Code(0);
         is_own_exit && uses_roles && !was_stopped && self.disturbances.iter().any(is_recent)
+    }
+
+    /// Whether a fault has cut a connection of the process that was `started` then, and that role has answered it nothing since.
+    /// The next process has not lost that connection, so a crash loop ends with its second exit.
+    pub(super) fn has_lost_connection(&self, node: &NodeId, started: Instant) -> bool {
+        self.is_cut_off(node, started, &self.links.services())
+    }
+
+    fn is_cut_off(&self, node: &NodeId, started: Instant, services: &BTreeMap<Link, LinkService>) -> bool {
+        let Some(own) = self.roles.of(node) else { return false };
+
+        // A client may go on with another node of the role.
+        self.roles.needed_by(own).into_iter().any(|role| {
+            let is_to_role = |link: &Link| link.destination.node().is_some_and(|to| role.nodes.contains(to));
+            let used =
+                services.iter().filter(|(link, _)| link.source.node() == Some(node) && is_to_role(link));
+            let all = used.fold(LinkService::default(), |all, (_, service)| all.and(*service));
+            all.cut > all.answer && all.cut >= Some(started.into_std())
+        })
     }
 
     /// The active fault that concerns a node, or else the one that ended last.
@@ -132,6 +155,11 @@ impl Processes {
     pub fn begin_disturbances(&self, fault: FaultId, disturbances: impl IntoIterator<Item = Disturbance>) {
         self.state
             .send_modify(|state| disturbances.into_iter().for_each(|hit| state.excuses.begin(fault.0, hit)));
+    }
+
+    /// Lets each exit be recorded with the state of the node's connections.
+    pub fn follow_links(&self, links: &Links) {
+        self.state.send_modify(|state| state.excuses.links = links.downgrade());
     }
 
     /// Lets the nodes that use what a fault stops give up. They are started again.
@@ -254,6 +282,30 @@ mod tests {
 
         excuses.end(now, |_, _| true);
         assert!(!excuses.has_given_up(&node("worker1"), Code(1), now + 2 * PERIOD));
+    }
+
+    #[test]
+    fn process_is_cut_off_until_the_role_whose_connection_it_lost_answers() {
+        let excuses = after(Disturbance::Node(node("db1")));
+        let origin = Instant::now();
+        let at = |second| origin + Duration::from_secs(second);
+
+        // Each link has the seconds of its last answer and its last cut. The process was started at second 3.
+        let is_cut_off = |links: &[(&str, u64, u64)]| {
+            let service = |&(link, answer, cut): &(&str, u64, u64)| {
+                let [answer, cut] = [answer, cut].map(|second| Some(at(second).into_std()));
+                (link.parse().unwrap(), LinkService { answer, cut, ..LinkService::default() })
+            };
+            excuses.is_cut_off(&node("api1"), at(3), &links.iter().map(service).collect())
+        };
+
+        assert!(is_cut_off(&[("api1→db1", 4, 5)]));
+        assert!(is_cut_off(&[("api1→db1", 4, 5), ("api1→hook1", 9, 0)]), "another role answers");
+        assert!(!is_cut_off(&[("api1→db1", 6, 5)]), "it has connected again");
+        assert!(!is_cut_off(&[("api1→db1", 4, 5), ("api1→db2", 6, 0)]), "it goes on with another node");
+        assert!(!is_cut_off(&[("api1→db1", 1, 2)]), "the process before it has lost the connection");
+        assert!(!is_cut_off(&[("api2→db1", 4, 5)]), "another node has lost it");
+        assert!(!is_cut_off(&[("api1→api2", 4, 5)]), "a peer is not its server");
     }
 
     #[test]

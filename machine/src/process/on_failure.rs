@@ -27,7 +27,7 @@ pub(super) struct OnFailure {
     /// Whether the description has the policy.
     pub(super) is_described: bool,
     pub(super) restarts_after_success: bool,
-    last_start: Option<Instant>,
+    pub(super) last_start: Option<Instant>,
     pause: Duration,
 }
 

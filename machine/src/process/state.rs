@@ -13,7 +13,7 @@ use internal::text::last_message;
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::Instant;
 
-use super::excuses::{Disturbance, Excuses};
+use super::excuses::{Disturbance, Excuses, NoExcuse};
 use super::grace::Grace;
 use super::logs::NodeLogs;
 use super::on_failure::OnFailure;
@@ -232,9 +232,8 @@ async fn record_exit(
     let has_completed = state.borrow().nodes[node].completes_with(status);
     let is_expected = has_completed || refusal.is_some() || state.borrow().expects(node, status);
     let has_given_up = !is_expected && state.borrow().excuses.has_given_up(node, status, Instant::now());
-    let excused_by =
-        if is_expected || has_given_up { None } else { state.borrow().excuse(sink, node, status) };
-    let licensed = is_expected || has_given_up || excused_by.is_some();
+    let restart = if is_expected || has_given_up { None } else { state.borrow().restart(sink, node, status) };
+    let licensed = is_expected || has_given_up || restart.is_some();
 
     if !is_expected && state.borrow().nodes[node].reports_unsupported_call() {
         let detail = format!("{node} exited with \"Operation not supported\": {UNSUPPORTED_CALLS}");
@@ -250,10 +249,14 @@ async fn record_exit(
     let exit =
         RunEvent::Exited { time, node: node.clone(), pid: process.pid, status: status.to_string(), licensed };
     let mut entry = RunEntry::from(exit);
-    entry.excused_by = excused_by;
     entry.is_restarted = has_completed;
     entry.failed_at = state.borrow().occasion(node, status).filter(|_| is_expected && !has_completed);
     entry.failed_at = entry.failed_at.or(has_given_up.then_some(Occasion::LongOutage));
+    match restart {
+        Some(Restart::AfterFault(fault)) => entry.excused_by = Some(fault),
+        Some(Restart::AfterLostConnection) => entry.failed_at = Some(Occasion::LostConnection),
+        None => {}
+    }
     sink.record_entry(entry).await;
 
     state.send_modify(|State { nodes, excuses, .. }| {
@@ -267,32 +270,46 @@ async fn record_exit(
             state.keep_newer(refusal);
         }
 
-        if has_completed || has_given_up || excused_by.is_some() {
+        if has_completed || has_given_up || restart.is_some() {
             state.on_failure.get_or_insert_default().ended(!has_completed);
         }
 
         // Such an exit can come late, and disturb other roles after its fault is healed.
         let is_requested = state.kill_expected || state.term_expected;
-        let is_side_effect = excused_by.is_some() || licensed && !is_requested;
+        let is_side_effect = restart.is_some() || licensed && !is_requested;
         if let Some(fault) = excuses.recent_fault(node, Instant::now()).filter(|_| is_side_effect) {
             excuses.begin(fault, Disturbance::Outage(node.clone()));
         }
     });
 }
 
-impl State {
-    /// The fault by which the restart policy of a node excuses an exit. If it does not, the verdict says why.
-    fn excuse(&self, sink: &EventSink, node: &NodeId, status: ExitStatus) -> Option<u32> {
-        // The roles are known from the start of the load on.
-        self.nodes[node].on_failure.filter(|policy| policy.is_described).and(self.excuses.roles.of(node))?;
+/// Why the restart policy of a node applies to an exit with a failure status.
+#[derive(Debug, Clone, Copy)]
+enum Restart {
+    /// With the position of that fault.
+    AfterFault(u32),
+    AfterLostConnection,
+}
 
-        let excuse = self.excuses.of_exit(node, status, Instant::now());
-        if let Err(why) = excuse {
-            sink.caveat(Caveat::Remark {
-                detail: format!("`restart` does not excuse an exit of {node}: {why}."),
-            });
+impl State {
+    /// If a node has a policy that does not apply, the verdict says why.
+    fn restart(&self, sink: &EventSink, node: &NodeId, status: ExitStatus) -> Option<Restart> {
+        let policy = self.nodes[node].on_failure.filter(|policy| policy.is_described)?;
+
+        // The roles are known from the start of the load on.
+        self.excuses.roles.of(node)?;
+
+        let is_cut_off =
+            || policy.last_start.is_some_and(|start| self.excuses.has_lost_connection(node, start));
+        match self.excuses.of_exit(node, status, Instant::now()) {
+            Ok(fault) => Some(Restart::AfterFault(fault)),
+            Err(NoExcuse::NoFault(_)) if is_cut_off() => Some(Restart::AfterLostConnection),
+            Err(why) => {
+                let detail = format!("`restart` does not excuse an exit of {node}: {why}.");
+                sink.caveat(Caveat::Remark { detail });
+                None
+            }
         }
-        excuse.ok()
     }
 
     /// Whether this exit was requested. After a request for `SIGKILL`, another status means that the process

@@ -1,6 +1,6 @@
 """Programs that use the counter: `app.py MODE IP COUNTER_IP`. Each keeps its connections until they fail.
 
-The modes `pool`, `slow`, `polls` and `retries` pass each request on; the last two also have a poller. The others are workers,
+The modes `pool`, `slow` and `polls` pass each request on; the last one also has a poller. The others are workers,
 which differ in what they do after an error.
 """
 
@@ -13,9 +13,10 @@ import time
 
 mode, ip, counter = sys.argv[1:]
 # Requests during one fault cannot use up the whole pool.
-size = 6 if mode in ("pool", "polls", "retries") else 1
+size = 6 if mode in ("pool", "polls") else 1
 held = []
 warm_at = 0.0
+polled = threading.Event()
 
 
 def ask(line: bytes) -> None:
@@ -34,6 +35,7 @@ def poll() -> None:
     while True:
         with contextlib.suppress(OSError), socket.create_connection((counter, 8001), timeout=10) as own:
             while own.send(b"echo\n") and own.recv(100):
+                polled.set()
                 time.sleep(0.01)
         time.sleep(0.01)
 
@@ -44,15 +46,11 @@ class Front(http.server.BaseHTTPRequestHandler):
         try:
             ask(b"echo\n")
         except OSError:
-            # It connects again, and then has a wrong result.
-            if mode == "retries":
-                with contextlib.suppress(OSError), socket.create_connection((counter, 8001), timeout=10) as new:
-                    new.sendall(b"echo\n")
-                    new.recv(100)
-
-            # The link reports its error by a task of its own, which a busy machine delays.
+            # It responds after a whole round trip of the poller.
             if mode == "polls":
-                time.sleep(0.3)
+                for _ in range(3):
+                    polled.clear()
+                    polled.wait(10)
 
             # It has its database again, and still refuses for a while.
             warm_at = time.monotonic() + 1.5 if mode == "slow" else 0
@@ -75,14 +73,17 @@ def work() -> None:
                 time.sleep(3600)
             if mode == "gives-up" and time.monotonic() > last_success + 4:
                 sys.exit("no database")
+            if mode == "exits-late":
+                time.sleep(8)
+                sys.exit("no connection within the timeout")
             if mode == "backs-off" and time.monotonic() > last_success + 10:
                 time.sleep(18)
         time.sleep(0.05)
 
 
-if mode in ("polls", "retries"):
+if mode == "polls":
     threading.Thread(target=poll, daemon=True).start()
-if mode in ("pool", "slow", "polls", "retries"):
+if mode in ("pool", "slow", "polls"):
     http.server.HTTPServer((ip, 8000), Front).serve_forever()
 print("ready", flush=True)
 work()

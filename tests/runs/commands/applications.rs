@@ -121,27 +121,16 @@ fn stale_pool_excuses_a_failure_and_the_verdict_quotes_it() {
 }
 
 #[test]
-fn stale_pool_beside_a_poller_excuses_a_failure_unless_the_node_got_over_it() {
-    // The pauses stand for the start and the end of a test runner.
-    let with_runner = |mode| {
-        let dir = with_front(mode, "");
-        dir.write(
-            "get.py",
-            &format!("import atexit, time\natexit.register(time.sleep, 0.1)\ntime.sleep(0.6)\n{GET}"),
-        );
-        dir
-    };
-
+fn stale_pool_beside_a_poller_that_it_may_share_is_a_doubt() {
+    let dir = with_front("polls", "");
     for net in networks() {
         let line =
             format!("run app.toml --faults 'kill db' --time-limit 3s --extend 3m --seed 1 --net {net}");
-        let dir = with_runner("polls");
-        dir.bash(0, &format!("$0 {line}"));
-        assert_has(&dir.verdict().reason, &["from app1 to db was refused or broken"]);
-
-        let dir = with_runner("retries");
         dir.bash(3, &format!("$0 {line}"));
-        assert_has(&dir.verdict().reason, &["HTTP Error 500", "It passed when it was repeated"]);
+        assert_has(
+            &dir.verdict().reason,
+            &["HTTP Error 500", "from app1 to db was refused or broken", "answered later"],
+        );
     }
 }
 
@@ -233,6 +222,22 @@ mod long {
 
         dir.bash(1, "$0 run app.toml --faults 'kill db 6s' --time-limit 10s --seed 1");
         assert_eq!(dir.verdict().anomalies[0].kind, "crash");
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn late_exit_is_recorded_with_its_lost_connection() {
+        let dir = with_app(
+            "exits-late",
+            "ready = 'log: ready'\nrestart = 'always'\n[workload.jobs]\nrun = ['./add']",
+        );
+        dir.write("once.scenario", "kill db\nstart db\nsleep 10s\n");
+        dir.bash(0, "$0 run app.toml --faults scenario:./once.scenario --time-limit 12s --seed 1");
+
+        assert_has(
+            &dir.bash(0, "zcat -f store/latest/nemesis.jsonl*"),
+            &[r#""failed_at":"lost-connection""#],
+        );
     }
 
     #[test]

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use history::{EventKind, Operation};
+use history::{EventKind, Nanos, Operation};
 use serde::{Deserialize, Serialize};
 
 use super::results::TestResults;
@@ -137,15 +137,15 @@ pub struct Exit {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
-    /// After a heal, several nodes may still have been electing a leader.
+    /// After a heal, no probe or link explains it, but several nodes may still have been electing a leader.
     Election,
     /// After a heal, a probe said that the system did not serve yet.
     NotServing,
-    /// After a heal, a link that it needs had a refused, broken or unanswered connection, and answered nothing more.
+    /// A link on its path had a refused, broken or unanswered connection. Unless it met the fault, nothing more was answered.
     Connection,
     /// It waited through a part of the long outage, whose length the user had not chosen.
     LongOutage,
-    /// It met a fault, and went on until after the heal.
+    /// It met a fault and went on after the heal. No probe or link explains it.
     Fault,
     /// After a heal, and none of the above.
     Unexplained,
@@ -173,6 +173,9 @@ pub struct End {
     pub was_cut: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub circumstance: Option<Circumstance>,
+    /// The end of an interrupted execution since which the test has not passed, if the system has served this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interruption: Option<Nanos>,
 }
 
 impl End {
@@ -211,7 +214,9 @@ impl Exit {
             Step::Run if commands.expects_faults => Outcome::Failure,
             Step::Run if self.is_before_faults => Outcome::FailedWithoutFault,
             Step::Run if self.is_undisturbed => Outcome::Failure,
-            Step::Run if cause == Some(Cause::Unexplained) => Outcome::Doubtful,
+            Step::Run if matches!(cause, Some(Cause::Unexplained | Cause::Election | Cause::Fault)) => {
+                Outcome::Doubtful
+            }
             Step::Run => Outcome::Excused,
         }
     }

@@ -77,6 +77,7 @@ fn convert_bug(bug: &mut Bug, stored: &Value, renamed: &RenamedCells) {
             _ => symptom::convert(own, stored_symptom),
         }
     }
+    symptom::widen_unnamed_commands(&mut bug.symptoms);
 
     for (part, stored) in bug.parts.iter_mut().zip(items(&stored["parts"])) {
         convert_bug(part, stored, renamed);

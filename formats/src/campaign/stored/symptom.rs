@@ -16,6 +16,12 @@ pub(super) fn widen(symptom: &mut Symptom) {
     symptom.outline = vec![String::new()];
 }
 
+/// A command without named tests had no name, and today has its last message. Beside named tests, no name means an incomplete list.
+pub(super) fn widen_unnamed_commands(of_bug: &mut [Symptom]) {
+    let named = Vec::from_iter(of_bug.iter().filter(|one| !one.name.is_empty()).map(|one| one.kind.clone()));
+    of_bug.iter_mut().filter(|one| one.is_unnamed_test() && !named.contains(&one.kind)).for_each(widen);
+}
+
 /// `stored` is the same symptom in its file. The releases that recorded whole names wrote a `short_name` beside them.
 pub(super) fn convert(symptom: &mut Symptom, stored: &Value) {
     let Symptom { kind, title, name, .. } = &*symptom;

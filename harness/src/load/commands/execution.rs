@@ -11,8 +11,10 @@ use machine::FaultPeriod;
 use machine::guardian::ExitStatus;
 use machine::links::{Contacts, Silent};
 use machine::process::RunningCommand;
+use parking_lot::Mutex;
 use serde_json::json;
 use workloads::Rng;
+use workloads::commands::Step;
 use workloads::commands::end::{Cut, End, Exit, NO_TEST_PASSED, Outcome, late_on};
 use workloads::commands::results::{TestResults, listed};
 
@@ -106,6 +108,8 @@ struct Started {
     untouched: Nanos,
     /// When the probes passed, if a fault was healed before its first contact.
     served: Option<(Nanos, FaultPeriod)>,
+    /// See [`Start::objection`].
+    objection: Option<String>,
 }
 
 impl CommandLoad {
@@ -161,14 +165,9 @@ impl CommandLoad {
         let mut tests = self.results(job.command, junit, shown, has_status_0).await?.unwrap_or_default();
         tests.is_complete &= exit.code.is_some_and(|code| code < FIRST_ABORT_STATUS);
 
-        let mut facts = End { exit, tests: Some(tests.clone()), was_cut: end.is_err(), circumstance: None };
-        if matches!(facts.outcome(&self.commands), Outcome::Failure | Outcome::Excused) && end.is_ok() {
-            facts.circumstance = self.circumstance(job.command, self.start_of(&started)).await;
-        }
-        if facts.outcome(&self.commands) == Outcome::Inconclusive && exit.is_undisturbed && end.is_ok() {
-            facts.circumstance = self.lack_of_recovery(job.command, started.period);
-        }
+        let facts = self.facts(job.command, &started, exit, tests.clone(), end.is_err()).await;
         let outcome = self.outcome(job.command, end.map(|_| &facts), &started).await;
+        self.note_interruption(job.command, self.start_of(&started), outcome);
         self.pacing.end(slot, outcome, end.is_ok() && exit.is_undisturbed);
         open.end(outcome == Outcome::Success);
 
@@ -205,7 +204,10 @@ impl CommandLoad {
         let inside = self.launch.inside.iter().find(|node| **node == started.node);
         let Started { contacts: before, period, mut untouched, mut served, .. } = *started;
         let mut seen = before.made;
-        let mut probes = Some(Box::pin(self.served_after(period)));
+        let mut objection = None;
+        let mut unready = None;
+        let last_answer = Mutex::new(None);
+        let mut probes = Some(Box::pin(self.served_after(period, &last_answer)));
         let mut end = Box::pin(started.end(cut));
 
         let ended = loop {
@@ -219,13 +221,22 @@ impl CommandLoad {
 
             let now = self.sink.now();
             let contacts = self.contacts(inside);
-            self.pacing.observe(slot, std::mem::replace(&mut seen, contacts.made) != contacts.made);
+            let has_used = std::mem::replace(&mut seen, contacts.made) != contacts.made;
+            self.pacing.observe(slot, has_used);
             if contacts == before {
                 untouched = now;
             }
 
+            // That use lies between the last two observations.
+            let was_unready = std::mem::replace(&mut unready, self.cluster.unready_node());
+            if let Some(node) = unready.as_ref().or(was_unready.as_ref()).filter(|_| has_used) {
+                objection = Some(format!("{node} had not passed its probe since its restart"));
+            }
+
             // A probe beside the test would use the same pools.
-            probes.take_if(|_| contacts != before || served.is_some());
+            if probes.take_if(|_| contacts != before || served.is_some()).is_some() {
+                objection = last_answer.lock().take().or(objection);
+            }
             if let Some(ended) = ended {
                 break ended;
             }
@@ -234,7 +245,38 @@ impl CommandLoad {
         drop(end);
         started.untouched = untouched;
         started.served = served;
+        started.objection = objection;
         ended
+    }
+
+    /// The end of an execution, with what probes and links show about a failure.
+    async fn facts(
+        &self,
+        command: &Command,
+        started: &Started,
+        exit: Exit,
+        tests: TestResults,
+        was_cut: bool,
+    ) -> End {
+        let start = self.start_of(started);
+        let mut end = End { exit, tests: Some(tests), was_cut, circumstance: None, interruption: None };
+
+        // Another command that was cut off has not given up by itself.
+        let is_ordinary = command.step == Step::Run && !self.commands.expects_faults;
+        match end.outcome(&self.commands) {
+            Outcome::Failure | Outcome::Excused if is_ordinary || !was_cut => {
+                end.circumstance = self.circumstance(command, start).await;
+            }
+            Outcome::Inconclusive if exit.is_undisturbed && !was_cut => {
+                end.circumstance = self.lack_of_recovery(command, started.period);
+            }
+            _ => {}
+        }
+
+        if is_ordinary && matches!(end.outcome(&self.commands), Outcome::Failure | Outcome::Doubtful) {
+            end.interruption = self.earlier_interruption(command, start).await;
+        }
+        end
     }
 
     async fn outcome(&self, command: &Command, end: Result<&End, Cut>, started: &Started) -> Outcome {
@@ -253,12 +295,12 @@ impl CommandLoad {
         outcome
     }
 
-    fn start_of<'a>(&'a self, started: &Started) -> Start<'a> {
+    fn start_of<'a>(&'a self, started: &'a Started) -> Start<'a> {
         let inside = self.launch.inside.iter().find(|node| **node == started.node);
         // A runner needs time to load. For the system it begins with its first contact, which may come after the heal.
         let served = started.served.filter(|(since, _)| *since <= started.untouched);
         let (time, period) = served.unwrap_or((started.time, started.period));
-        Start { time, period, inside, untouched: started.untouched }
+        Start { time, period, inside, untouched: started.untouched, objection: started.objection.as_deref() }
     }
 
     /// The process of a worker, and the seed of its next execution.
@@ -313,6 +355,7 @@ impl CommandLoad {
             contacts,
             untouched: time,
             served: None,
+            objection: None,
         }))
     }
 

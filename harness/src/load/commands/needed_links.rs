@@ -5,7 +5,8 @@
 //! a role count as one, because a client may go on with another node. Only in the long outage can an execution also have waited for
 //! a worker, which nothing calls.
 //!
-//! An answer over a link shows that its source has got over an error, unless that answer was for something else, such as a poller.
+//! An answer over a link shows that its source has got over an error, unless that answer cannot have been for the execution. The
+//! answers to a poller can: a handler may share its pool.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -34,6 +35,9 @@ pub(super) struct Execution<'a> {
 
 /// The role of a source, or `None` for the clients, and that of the destinations.
 type RolePair = (Option<String>, String);
+
+/// A link, and the number of one of its connections.
+type Connection<'a> = (&'a Link, u64);
 
 /// The links from one source to one role.
 struct Used {
@@ -88,9 +92,13 @@ impl Execution<'_> {
         (last.asked >= self.start).then_some(last.asked..=last.answered)
     }
 
-    /// The connections of a node that were in use at some time of a period. `None` if the links have not kept that much.
-    fn busy<'a>(&self, used: &'a Used, period: RangeInclusive<Instant>) -> Option<BTreeSet<(&'a Link, u64)>> {
-        let mut busy = BTreeSet::new();
+    /// The round trips of a node that overlap a period, each with its connection. `None` if the links have not kept that much.
+    fn busy<'a>(
+        &self,
+        used: &'a Used,
+        period: RangeInclusive<Instant>,
+    ) -> Option<BTreeMap<Connection<'a>, Vec<RoundTrip>>> {
+        let mut busy = BTreeMap::<_, Vec<_>>::new();
         for link in &used.links {
             let all = self.round_trips.get(link).map_or(&[][..], Vec::as_slice);
             if all.len() == RoundTrip::KEPT && all[0].answered >= self.start {
@@ -99,7 +107,9 @@ impl Execution<'_> {
 
             let overlaps =
                 |trip: &&RoundTrip| trip.answered >= *period.start() && trip.asked <= *period.end();
-            busy.extend(all.iter().filter(overlaps).map(|trip| (link, trip.connection)));
+            for trip in all.iter().filter(overlaps) {
+                busy.entry((link, trip.connection)).or_default().push(*trip);
+            }
         }
         Some(busy)
     }
@@ -116,9 +126,17 @@ impl Execution<'_> {
         let error = error.filter(|error| (asked..=answered + REPORT_DELAY).contains(error))?;
         let earliest = if error > answered { asked } else { error };
 
-        // A connection that was in use before the execution had sent anything has work of its own.
+        // A connection that was in use before the execution had sent anything has work of its own. But a whole round trip between
+        // the error and the response may also be the handler's retry.
         let pollers = self.busy(used, self.start..=self.untouched)?;
-        Some(self.busy(used, earliest..=answered)?.is_subset(&pollers))
+        let may_be_retry = |trip: &RoundTrip| trip.may_be_asked_after(earliest) && trip.answered <= answered;
+
+        let busy = self.busy(used, earliest..=answered)?;
+        Some(
+            busy.iter().all(|(connection, trips)| {
+                pollers.contains_key(connection) && !trips.iter().any(may_be_retry)
+            }),
+        )
     }
 
     /// Whether these links of a node have answered nothing while it worked for the execution.
@@ -195,6 +213,29 @@ impl NeededLinks {
         })
     }
 
+    /// The same, even if the link has answered afterwards, or may have refused a connection unseen.
+    pub(super) fn interruption(&self, execution: &Execution<'_>) -> Option<String> {
+        let needed = self.0.lock().get(execution.command).cloned().unwrap_or_default();
+
+        let earlier = execution.used().into_iter().find_map(|Used { roles, name, service, .. }| {
+            if execution.is_during(service.broken.max(service.closed_port)) {
+                return Some(format!("a connection from {name} was refused or broken"));
+            }
+            (needed.contains(&roles) && execution.is_during(service.unanswered))
+                .then(|| format!("a request from {name} was not answered"))
+        });
+        earlier.or_else(|| self.broken(execution))
+    }
+
+    /// Whether the nodes that it has called need other roles for this command, and have got no answer from any of them.
+    pub(super) fn has_stopped_short(&self, failed: &Execution<'_>) -> bool {
+        let needed = self.0.lock().get(failed.command).cloned().unwrap_or_default();
+
+        let mut onward = failed.used();
+        onward.retain(|used| used.roles.0.is_some() && needed.contains(&used.roles));
+        !onward.is_empty() && onward.iter().all(|used| !failed.is_during(used.service.answer))
+    }
+
     /// A clause on a needed worker that has got no answer from before a heal until `recently`. It may not have caught up.
     pub(super) fn absent_worker(
         &self,
@@ -247,6 +288,14 @@ mod tests {
 
     /// The execution has sent nothing until second 12. A round trip has its connection, and the seconds of request and answer.
     fn with_round_trips(links: &[(&str, [u64; 4])], trips: &[(&str, [u64; 3])]) -> String {
+        ask(links, trips, NeededLinks::broken).unwrap_or_default()
+    }
+
+    fn ask<T>(
+        links: &[(&str, [u64; 4])],
+        trips: &[(&str, [u64; 3])],
+        question: impl Fn(&NeededLinks, &Execution<'_>) -> T,
+    ) -> T {
         let role = |name: &str| Role::new(name, [1, 2].map(|index| NodeId(format!("{name}{index}"))).into());
         let roles = Roles::new(["db", "api", "worker"].map(role).into());
 
@@ -285,7 +334,29 @@ mod tests {
         needed.learn(&execution(
             &["clients→api1", "api1→db1", "worker1→db1"].map(|link| (link, [11, 11, 0, 0])),
         ));
-        needed.broken(&execution(links)).unwrap_or_default()
+        question(&needed, &execution(links))
+    }
+
+    #[test]
+    fn execution_is_interrupted_by_an_error_on_its_path_whatever_follows() {
+        let is_interrupted =
+            |links: &[(&str, [u64; 4])]| ask(links, &[], NeededLinks::interruption).is_some();
+        let served = ("clients→api1", [13, 14, 6, 0]);
+
+        assert!(is_interrupted(&[("clients→api1", [13, 14, 11, 0])]));
+        assert!(is_interrupted(&[("clients→api1", [13, 14, 0, 11])]));
+        assert!(is_interrupted(&[served, ("api1→db1", [13, 13, 12, 0])]));
+        assert!(!is_interrupted(&[served, ("api1→db1", [13, 13, 9, 9])]), "the errors came before it");
+        assert!(!is_interrupted(&[served, ("worker1→db1", [13, 3, 12, 0])]), "it has not called the worker");
+    }
+
+    #[test]
+    fn execution_stops_short_if_its_node_does_not_ask_the_role_that_it_needs() {
+        let with_answer = |second| {
+            let links = [("clients→api1", [13, 14, 0, 0]), ("api1→db1", [second, second, 0, 0])];
+            ask(&links, &[], NeededLinks::has_stopped_short)
+        };
+        assert_eq!([3, 13].map(with_answer), [true, false]);
     }
 
     #[test]
@@ -323,7 +394,7 @@ mod tests {
 
     #[test]
     fn answers_to_a_poller_do_not_cancel_a_stale_connection() {
-        assert!(is_explained(14, &[[1, 11, 11], [1, 15, 15], [1, 19, 19]]), "a quick poller");
+        assert!(is_explained(14, &[[1, 11, 11], [1, 13, 13], [1, 16, 18]]), "polls around the error");
         assert!(is_explained(14, &[[1, 9, 9], [1, 19, 19]]), "a slow poller");
         assert!(is_explained(14, &[[1, 11, 11], [2, 18, 18], [3, 19, 19]]), "a new connection for each poll");
         assert!(is_explained(14, &[[1, 9, 16], [1, 16, 19]]), "a blocking call");
@@ -337,6 +408,7 @@ mod tests {
     fn node_that_got_over_its_stale_connection_has_no_excuse() {
         assert!(!is_explained(14, &[[1, 11, 11], [2, 15, 16], [1, 19, 19]]), "it has connected again");
         assert!(!is_explained(14, &[[2, 9, 9], [2, 13, 13], [2, 15, 16]]), "it has taken another connection");
+        assert!(!is_explained(14, &[[1, 11, 11], [1, 15, 15]]), "it may have taken the poller's connection");
         assert!(!is_explained(18, &[[2, 14, 15], [1, 19, 19]]), "the poller met it afterwards");
         assert!(
             !is_explained(11, &[[1, 11, 11], [1, 14, 15]]),

@@ -1,7 +1,7 @@
 //! The time after a heal: when an ordinary test may start, and what explains a failure then.
 //!
 //! A test is not its own probe of readiness. If it were repeated until it passes, the one execution that sees lost data would be
-//! excused. So a test waits for the probes, and a failure needs a fact as its [`Cause`].
+//! excused. So a test waits for the probes, and each failure is recorded with what probes and links have shown: its [`Cause`].
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use machine::starvation::{self, Expiry};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 use workloads::commands::Step;
-use workloads::commands::end::{Cause, Circumstance};
+use workloads::commands::end::{Cause, Circumstance, Outcome};
 
 use super::CommandLoad;
 use super::choice::Command;
@@ -31,6 +31,8 @@ pub(super) struct Recovery {
     probed: Mutex<Option<FaultPeriod>>,
     /// Whether a probe has objected until the limit. A test may have removed what it asks for.
     has_useless_probe: AtomicBool,
+    /// The end of the last execution that was interrupted, unless a later one of the test has passed.
+    interruption: Mutex<Option<Nanos>>,
     pub(super) links: NeededLinks,
 }
 
@@ -42,6 +44,8 @@ pub(super) struct Start<'a> {
     pub(super) inside: Option<&'a NodeId>,
     /// Until when it had not tried to reach any node.
     pub(super) untouched: Nanos,
+    /// What a probe had objected to, and had not taken back when the execution used a node.
+    pub(super) objection: Option<&'a str>,
 }
 
 impl Recovery {
@@ -50,6 +54,7 @@ impl Recovery {
             limit: plan.recovery_limit(),
             probed: Mutex::default(),
             has_useless_probe: AtomicBool::new(false),
+            interruption: Mutex::default(),
             links: NeededLinks::default(),
         }
     }
@@ -91,7 +96,11 @@ impl CommandLoad {
                 FaultPeriod::Active { .. }
                     if activity.lifted().is_some() && self.cluster.election_time().is_zero() => {}
                 FaultPeriod::Healed { .. } if *self.recovery.probed.lock() != Some(period) => {
-                    if self.serves(period, asks_client).await {
+                    // A node that returns can depose the leader that the probes have found.
+                    if self.cluster.elects_leaders() {
+                        self.until_elections_are_over().await;
+                    }
+                    if activity.period() == period && self.obstacle(period, asks_client).await.is_none() {
                         *self.recovery.probed.lock() = Some(period);
                         continue;
                     }
@@ -103,7 +112,12 @@ impl CommandLoad {
     }
 
     /// When the probes first pass after the next heal of an ordinary test. It may not have reached a node by then.
-    pub(super) async fn served_after(&self, begun_in: FaultPeriod) -> (Nanos, FaultPeriod) {
+    /// `objection` has their last answer.
+    pub(super) async fn served_after(
+        &self,
+        begun_in: FaultPeriod,
+        objection: &Mutex<Option<String>>,
+    ) -> (Nanos, FaultPeriod) {
         if self.commands.expects_faults {
             return std::future::pending().await;
         }
@@ -112,32 +126,39 @@ impl CommandLoad {
         loop {
             let period = self.sink.activity().period();
             let is_healed = matches!(period, FaultPeriod::Healed { .. }) && period != begun_in;
-            if is_healed && self.serves(period, false).await {
-                return (self.sink.now(), period);
+            if is_healed {
+                let obstacle = self.obstacle(period, false).await;
+                objection.lock().clone_from(&obstacle);
+                if obstacle.is_none() {
+                    return (self.sink.now(), period);
+                }
             }
             sleep(PROBE_PAUSE).await;
         }
     }
 
-    /// Whether nothing is left to wait for in this period after a heal.
-    async fn serves(&self, period: FaultPeriod, asks_client: bool) -> bool {
+    /// What is left to wait for in this period after a heal, as a clause.
+    async fn obstacle(&self, period: FaultPeriod, asks_client: bool) -> Option<String> {
         let objection = self.objection(asks_client).await;
         let now = self.sink.now();
         match self.recovery_expiry(period, now) {
             Some(Expiry::Over) => {
                 self.recovery.has_useless_probe.fetch_or(objection.is_some(), Ordering::Relaxed);
-                return true;
+                return None;
             }
             Some(Expiry::Starved) if objection.is_some() => {
                 let awaited = Some("the system to serve".to_owned());
                 self.sink.caveat(Caveat::Starved { time: now, awaited });
-                return true;
+                return None;
             }
             _ => {}
         }
 
         let is_patient = now < self.sink.activity().recovery_start() + WORKER_PATIENCE.into();
-        objection.is_none() && !(is_patient && self.cluster.unconnected_worker().is_some())
+        objection.or_else(|| {
+            let worker = self.cluster.unconnected_worker().filter(|_| is_patient)?;
+            Some(format!("{worker} had not connected again"))
+        })
     }
 
     async fn objection(&self, asks_client: bool) -> Option<String> {
@@ -168,11 +189,49 @@ impl CommandLoad {
         self.recovery.links.learn(&self.execution(command, start));
     }
 
+    /// Notes whether an execution may have skipped a part of its work, such as its cleanup. A script can do so, and still pass.
+    pub(super) fn note_interruption(&self, command: &Command, start: Start<'_>, outcome: Outcome) {
+        if self.commands.expects_faults {
+            return;
+        }
+
+        let is_interrupted = match outcome {
+            Outcome::Cut(_) | Outcome::Excused | Outcome::Inconclusive => true,
+            Outcome::Doubtful if self.has_met_change(start) => true,
+            _ if self.sink.activity().period() == FaultPeriod::BeforeFaults => false,
+            Outcome::Failure => false,
+            _ => self.recovery.links.interruption(&self.execution(command, start)).is_some(),
+        };
+
+        let mut last = self.recovery.interruption.lock();
+        if is_interrupted {
+            *last = Some(self.sink.now());
+        } else if outcome == Outcome::Success && *last <= Some(start.time) {
+            *last = None;
+        }
+    }
+
+    /// For an ordinary test that has failed: the end of an interrupted execution whose leftovers it may have met. `None` if the
+    /// system does not serve, which no leftover explains.
+    pub(super) async fn earlier_interruption(&self, command: &Command, start: Start<'_>) -> Option<Nanos> {
+        let interruption = (*self.recovery.interruption.lock())?;
+
+        let execution = self.execution(command, start);
+        let links = &self.recovery.links;
+        let has_lost_worker = self.cluster.unconnected_worker().is_some();
+        if links.broken(&execution).is_some() || links.has_stopped_short(&execution) || has_lost_worker {
+            return None;
+        }
+
+        // This also asks a probe that has objected until the recovery deadline. A fault that has begun meanwhile would fail any.
+        let objection = Box::pin(self.cluster.why_not_serving(true)).await;
+        self.silence_own_clients();
+        (objection.is_none() || self.has_met_change(start)).then_some(interruption)
+    }
+
     /// What is known about an execution that has just failed, if that can change what the failure means.
     pub(super) async fn circumstance(&self, command: &Command, start: Start<'_>) -> Option<Circumstance> {
         let execution = self.execution(command, start);
-        let broken_link = self.recovery.links.broken(&execution);
-        let is_in_fault = matches!(start.period, FaultPeriod::Active { .. });
         let with = |cause, detail| Circumstance { cause, detail };
 
         match (command.step, start.period) {
@@ -182,37 +241,78 @@ impl CommandLoad {
             (Step::Run, _) if self.commands.expects_faults => {
                 self.why_given_up(start, &execution).await.map(|detail| with(Cause::LongOutage, detail))
             }
-            (Step::Run, FaultPeriod::Healed { since }) if self.is_in_recovery(start) => {
-                if let Some(detail) = broken_link {
-                    return Some(with(Cause::Connection, detail));
-                }
-                if start.untouched < since + self.cluster.election_time().into() {
-                    return Some(with(Cause::Election, "an election could still take place".to_owned()));
-                }
-
-                // A fault that has begun meanwhile would make any probe fail.
-                let objection = self.objection(true).await;
-                let Some(detail) = objection.filter(|_| self.sink.activity().period() == start.period) else {
-                    return Some(with(Cause::Unexplained, String::new()));
-                };
-                *self.recovery.probed.lock() = None;
-                Some(with(Cause::NotServing, detail))
-            }
-            (Step::Run, _) if broken_link.is_none() => {
-                let lifted =
-                    self.sink.activity().lifted().filter(|lifted| *lifted > start.time || is_in_fault)?;
-                if lifted <= start.untouched {
-                    return Some(with(Cause::NotServing, "the probes had not passed yet".to_owned()));
-                }
-
-                // A runner goes on after a test that the fault has failed. A test that waits for its server looks the same.
-                let detail =
-                    "it had met the fault; a test that waits until faults are over needs --expects-faults";
-                let has_gone_on = execution.was_answered_since(self.sink.instant(lifted));
-                has_gone_on.then(|| with(Cause::Fault, detail.to_owned()))
+            (Step::Run, _) if self.has_met_change(start) => self.across_heal(start, &execution).await,
+            (Step::Run, _) if !self.has_had_its_time(start.period, start.time) => {
+                Some(self.after_heal(start, &execution).await)
             }
             _ => None,
         }
+    }
+
+    /// Whether a fault was active since its start, or a node has exited or was started.
+    fn has_met_change(&self, start: Start<'_>) -> bool {
+        matches!(start.period, FaultPeriod::Active { .. }) || self.sink.activity().period() != start.period
+    }
+
+    /// For an execution that has met such a change. `None` if it has got no answer since a fault, and so has failed during that.
+    async fn across_heal(&self, start: Start<'_>, execution: &Execution<'_>) -> Option<Circumstance> {
+        let activity = self.sink.activity();
+        let links = &self.recovery.links;
+
+        let has_met_fault =
+            matches!(start.period, FaultPeriod::Active { .. }) || activity.last_disturbance() >= start.time;
+        if has_met_fault {
+            let heal = match activity.period() {
+                FaultPeriod::Healed { since } => activity.lifted().unwrap_or(since),
+                _ => activity.lifted()?,
+            };
+            let has_gone_on =
+                start.untouched >= heal || execution.was_answered_since(self.sink.instant(heal));
+            if !has_gone_on || links.broken(execution).is_some() {
+                return None;
+            }
+        }
+
+        // A runner goes on after a test that the fault has failed. A test that waits for its server looks the same.
+        if let Some(link) = links.interruption(execution) {
+            let detail = format!("{link}; a test that waits until faults are over needs --expects-faults");
+            return Some(Circumstance { cause: Cause::Connection, detail });
+        }
+
+        let cause = if has_met_fault { Cause::Fault } else { Cause::Unexplained };
+        Some(self.by_probes(start).await.unwrap_or(Circumstance { cause, detail: String::new() }))
+    }
+
+    /// For an execution between a heal and its recovery deadline.
+    async fn after_heal(&self, start: Start<'_>, execution: &Execution<'_>) -> Circumstance {
+        let links = &self.recovery.links;
+        if let Some(detail) = links.broken(execution) {
+            return Circumstance { cause: Cause::Connection, detail };
+        }
+        if let Some(circumstance) = self.by_probes(start).await {
+            return circumstance;
+        }
+
+        let election_time = Nanos::from(self.cluster.election_time());
+        let is_early =
+            matches!(start.period, FaultPeriod::Healed { since } if start.untouched < since + election_time);
+        let cause = if is_early { Cause::Election } else { Cause::Unexplained };
+        Circumstance { cause, detail: links.interruption(execution).unwrap_or_default() }
+    }
+
+    /// What a probe has objected to while an execution used the nodes, or objects to after its failure.
+    async fn by_probes(&self, start: Start<'_>) -> Option<Circumstance> {
+        let detail = match start.objection {
+            Some(objection) => objection.to_owned(),
+            None => {
+                // A fault that has begun meanwhile would make any probe fail.
+                let fault = self.sink.activity().last_disturbance();
+                self.objection(true).await.filter(|_| self.sink.activity().last_disturbance() == fault)?
+            }
+        };
+
+        *self.recovery.probed.lock() = None;
+        Some(Circumstance { cause: Cause::NotServing, detail })
     }
 
     /// For an execution that could not tell, although the system had had its time to recover. If the test has not passed since the
@@ -224,10 +324,6 @@ impl CommandLoad {
             Circumstance { cause: Cause::NotRecovered, detail: format!("the heal at {since}") };
 
         (has_stopped_passing && self.choice.drivers.contains(command)).then_some(circumstance)
-    }
-
-    fn is_in_recovery(&self, start: Start<'_>) -> bool {
-        self.sink.activity().period() == start.period && !self.has_had_its_time(start.period, start.time)
     }
 
     /// For a command that expects faults. Its failure has to be one that a shorter outage would not have caused.
