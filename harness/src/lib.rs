@@ -22,6 +22,7 @@ mod availability;
 pub mod campaign;
 pub mod check;
 mod cluster;
+mod command_facts;
 mod crash_test;
 mod digest;
 mod durations;

@@ -152,7 +152,7 @@ pub enum Caveat {
         /// Its last error.
         error: String,
     },
-    /// A role with `once = true` failed when the upgrade from a baseline ran it again. That is a violation.
+    /// A role with `once = true` failed when the upgrade from a baseline ran it again.
     JobFailed {
         /// The end of its last attempt.
         time: Nanos,
@@ -160,6 +160,9 @@ pub enum Caveat {
         node: NodeId,
         /// The line of its output that says why, or else how it has ended.
         text: String,
+        /// Whether the run had other faults, so that the job may have lacked its database.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_beside_faults: bool,
         /// Complete sentences.
         detail: String,
     },

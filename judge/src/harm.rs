@@ -6,7 +6,7 @@ use checker::Anomaly;
 use history::{Nanos, NodeId, Operations, Outcome, RunEvent};
 use internal::lists::merge_ranges;
 
-use crate::incident::{Excuse, Standing};
+use crate::incident::{Doubt, Excuse, Standing};
 use crate::ledger::Lack;
 use crate::seen::Judged;
 use crate::{Evidence, Sign, Span};
@@ -130,7 +130,9 @@ impl<'a> Harm<'a> {
                 harm(Loss::Service, Span { to: span.to.min(recovered), ..span })
             }
             Sign::FailedReplica => harm(Loss::Replica, Span::since(from)),
-            Sign::FailedTest if failure.is_violation() => {
+            Sign::FailedTest
+                if matches!(failure.standing, Standing::Violation | Standing::Doubt(Doubt::Leftovers)) =>
+            {
                 let function = operations.function(operations.position_of(seen.operation?)?);
                 let is_same = |at: usize| operations.function(at) == function;
                 let span = Span { from, ..between_successes(Span { from, to }, operations, &is_same) };

@@ -68,6 +68,8 @@ pub enum Doubt {
     Unconfirmed,
     #[strum(to_string = "it met a connection that the last restart had broken, and cannot be repeated")]
     StaleConnection,
+    #[strum(to_string = "what an interrupted execution has left behind can be the cause")]
+    Leftovers,
     #[strum(to_string = "no value was returned, so it is unknown whether the data is right")]
     NoAnswer,
     #[strum(to_string = "the system had not served steadily before the first fault")]
@@ -91,6 +93,7 @@ impl Doubt {
             Self::NotRepeated
             | Self::Unconfirmed
             | Self::StaleConnection
+            | Self::Leftovers
             | Self::NoAnswer
             | Self::Unsteady
             | Self::Panic => true,

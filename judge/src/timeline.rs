@@ -45,6 +45,8 @@ pub enum Fact {
     /// The nodes that refused all work after such a fault left their role without a quorum.
     NoQuorum,
     RestartPolicy,
+    /// A role had answered a process nothing since a fault cut their connection, and the process logged no panic.
+    LostConnection,
     StopSignal,
     LongOutage,
     /// The check had reported such anomalies less and less often, until the time to settle was over.
@@ -60,6 +62,8 @@ pub enum Fact {
     BeforeFaults,
     /// The results of a command cannot be read.
     UnreadResults,
+    /// An ordinary test has kept failing since an interrupted execution, while the system served.
+    Leftovers,
     /// A command failed within the time to recover, and has passed later.
     PassedLater,
     /// A command failed within the time to recover, or shakedown ended it before its runner was done.

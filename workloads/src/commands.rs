@@ -1,7 +1,7 @@
 //! Workloads that are commands of the user, which make their own load and judge themselves: `docs/commands.md`.
 //!
 //! This crate starts no program. It has what a run stores about such a workload, and connects it to its check. Each execution
-//! of a command is one operation of the history, and [`end`] has the rules for its outcome.
+//! of a command is one operation of the history, and [`end`] has what is recorded about its end.
 
 pub mod end;
 pub mod results;
@@ -162,6 +162,11 @@ impl Commands {
     pub fn needs_contact(&self, name: &str) -> bool {
         self.are_clients()
             && (name == Step::Run.to_string() || Prefix::of(name).is_some_and(Prefix::is_driver))
+    }
+
+    /// Whether a step is a test that fails at any broken connection.
+    pub fn is_ordinary(&self, step: Step) -> bool {
+        step == Step::Run && !self.expects_faults
     }
 
     pub fn is_template(&self) -> bool {

@@ -144,10 +144,7 @@ fn course(
     let last_success = successes.iter().map(|(_, end)| *end).max();
     let first_after = last_success.and_then(|last| faults.windows.iter().find(|window| window.to >= last));
     match first_after.filter(|window| window.from <= end(failed)) {
-        Some(window) => Some(format!(
-            "No execution passed after {}; the cause can also be what an interrupted cleanup left behind.",
-            faults.listed(&[window])
-        )),
+        Some(window) => Some(format!("No execution passed after {}.", faults.listed(&[window]))),
         None => cut_off.map(time).map(|first| {
             format!("Faults had cut off earlier executions, the first at {first}; what they left behind can be the cause.")
         }),
@@ -335,7 +332,7 @@ pub(crate) mod tests {
             The command `final` ended with exit status 1 at 1.5 s. Its last message was `assert 99 == 100`. There was no fault before or during it.
             The command `run` ended with exit status 1 at 1.5 s. Its last message was `assert 99 == 100`. During it: `kill` of n1 at 1.2 s. There was no earlier fault. It failed 2 times without an excuse.
             The command `run` ended with exit status 1 at 9.5 s. Its last message was `assert 99 == 100`. Faults had cut off earlier executions, the first at 1.5 s; what they left behind can be the cause. No fault was active during it. Before it: `kill` of n1 at 5.2 s; `kill` of n1 at 4.2 s; `kill` of n1 at 3.2 s; and 2 earlier faults (`kill`).
-            The command `run` ended with exit status 1 at 9.5 s. Its last message was `assert 99 == 100`. No execution passed after `kill` of n1 at 3.2 s; the cause can also be what an interrupted cleanup left behind. No fault was active during it. Before it: `kill` of n1 at 8.2 s; `kill` of n1 at 3.2 s; `kill` of n1 at 1.2 s.
+            The command `run` ended with exit status 1 at 9.5 s. Its last message was `assert 99 == 100`. No execution passed after `kill` of n1 at 3.2 s. No fault was active during it. Before it: `kill` of n1 at 8.2 s; `kill` of n1 at 3.2 s; `kill` of n1 at 1.2 s.
             The command `run` ended with exit status 1 at 3.5 s. Its last message was `assert 99 == 100`. 1 later execution passed, so the test may be flaky. No fault was active during it. Before it: `kill` of n1 at 1.2 s."#]].assert_eq(&all.join("\n"));
     }
 

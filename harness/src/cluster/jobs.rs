@@ -77,10 +77,7 @@ impl RunCluster {
         let command = self.launcher.prepare_new(&launch)?.expect("invariant: it is a due job");
 
         if let Some(failure) = self.run_again(job, command).await? {
-            // Beside other faults, the job may have lacked its database.
-            if self.upgrade.as_ref().is_some_and(|passes| passes.is_whole) {
-                self.sink.caveat(failure);
-            }
+            self.sink.caveat(failure);
 
             // The baseline needs no migration for its own data. It has to get as far as the new build, to show the same bugs.
             let end = logs::end(&self.paths, id, job.server.as_deref());
@@ -119,6 +116,7 @@ impl RunCluster {
         Ok(Some(Caveat::JobFailed {
             time: self.sink.now(),
             node: id.clone(),
+            is_beside_faults: !self.upgrade.as_ref().is_some_and(|passes| passes.is_whole),
             detail: format!("The job {id} {how} on the data of the baseline. {said}."),
             text: quotes.into_iter().next().map_or(how, |quote| quote.text),
         }))

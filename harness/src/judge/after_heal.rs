@@ -7,7 +7,7 @@ use history::Operation;
 use internal::lists::Order;
 use internal::text::count;
 use judge::incident::{Doubt, Standing};
-use workloads::commands::end::{Cause, Circumstance, status};
+use workloads::commands::end::{Cause, Circumstance, End, status};
 use workloads::commands::results::quoted;
 use workloads::commands::{Commands, Source};
 
@@ -15,19 +15,18 @@ use workloads::commands::{Commands, Source};
 const MOST_QUOTES: usize = 3;
 
 /// Sentences after a space, which follow those on the failure itself.
-pub(super) fn about(circumstance: &Circumstance, standing: Standing, commands: &Commands) -> String {
-    let detail = &circumstance.detail;
-    let status = match commands.source {
-        Source::Shell(_) => "add `--inconclusive 75`",
-        Source::Keys(_) | Source::Template { .. } => "give the workload `inconclusive = [75]`",
-    };
-    let advice = format!(
-        "If the system was only not ready, give its description a probe, such as `ready = \"http://{{ip}}:{{port}}/health\"`; or let \
-         the test exit with 75 when it cannot tell, and {status}."
-    );
+pub(super) fn about(end: &End, standing: Standing, commands: &Commands) -> String {
+    if let (Standing::Doubt(Doubt::Leftovers), Some(time)) = (standing, end.interruption) {
+        return format!(
+            " It has kept failing since an execution was interrupted at {time}, so the cause can be damage, or what that execution \
+             has left behind. Let the test clean up at its start or use new names, and check for lasting damage in `final` of a \
+             description."
+        );
+    }
 
+    let Some(Circumstance { cause, detail }) = &end.circumstance else { return String::new() };
     match standing {
-        Standing::Doubt(_) if circumstance.cause == Cause::NotRecovered => format!(
+        Standing::Doubt(Doubt::NoAnswer) => format!(
             " That status means that it could not tell, but no execution has passed since {detail}, and the recovery deadline had \
              passed. The system may hang; if it only needs longer, raise `start_timeout`."
         ),
@@ -35,15 +34,36 @@ pub(super) fn about(circumstance: &Circumstance, standing: Standing, commands: &
             " It runs only once, and {detail}: the last restart had broken it. If it has retried after that error, believe \
              its message. Otherwise let it retry, or let the pool test its connections."
         ),
-        Standing::Doubt(Doubt::NotRepeated) => format!(
-            " It passed when it was repeated, but no fault was active, and no probe or connection explains the failure. {advice}"
-        ),
-        Standing::Doubt(_) => {
-            format!(" No fault was active, and no probe or connection explains the failure. {advice}")
-        }
+        Standing::Doubt(doubt) => unexplained(*cause, detail, doubt, commands),
         Standing::Excused(_) if !detail.is_empty() => format!(" It is excused: {detail}."),
         Standing::Excused(_) | Standing::Violation => String::new(),
     }
+}
+
+/// `detail` is an error on its path that explains nothing, if there was one.
+fn unexplained(cause: Cause, detail: &str, doubt: Doubt, commands: &Commands) -> String {
+    let when = if cause == Cause::Fault { "it got answers after the heal" } else { "no fault was active" };
+    let mut text = match doubt {
+        Doubt::NotRepeated => format!(
+            " It passed when it was repeated, but {when}, and no probe or connection explains the failure."
+        ),
+        _ => format!(" No probe or connection explains the failure, and {when}."),
+    };
+    if !detail.is_empty() {
+        text += &format!(
+            " During it {detail}, but that link answered later. If a pool was stale, let it test its connections."
+        );
+    }
+
+    let state = if cause == Cause::Election { "not ready, as in an election" } else { "not ready" };
+    let status = match commands.source {
+        Source::Shell(_) => "add `--inconclusive 75`",
+        Source::Keys(_) | Source::Template { .. } => "give the workload `inconclusive = [75]`",
+    };
+    format!(
+        "{text} If the system was only {state}, give its description a probe, such as `ready = \"http://{{ip}}:{{port}}/health\"`; or let \
+         the test exit with 75 when it cannot tell, and {status}."
+    )
 }
 
 /// The failures with an excuse of this kind.
@@ -62,7 +82,7 @@ struct Quote {
 
 impl Quotes {
     pub(super) fn add(&mut self, execution: &Operation, circumstance: &Circumstance, standing: Standing) {
-        if !standing.is_excused() || circumstance.cause == Cause::Unexplained {
+        if !standing.is_excused() || circumstance.detail.is_empty() {
             return;
         }
 

@@ -3,24 +3,26 @@
 //! A run records an [`End`] as the value of each completion that is no success. The type of that event is for other readers
 //! of the history: the judge derives it again, so that `check` can correct a stored run.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use checker::Finding;
 use checker::commands::{FAILED, NAME, first_failure, has_failed, last_message};
-use checker::symptom::{Symptom, test_in, without_generated};
-use history::{EventReader, Format, History, Operation, Operations, RunPaths};
+use checker::symptom::{Symptom, name_of_line, test_in, without_generated};
+use history::{EventReader, Format, History, Nanos, Operation, Operations, Process, RunPaths};
 use internal::lists::distinct;
 use judge::incident::Standing;
 use judge::seen::Proof;
 use judge::{Fact, Seen, Sign, Span, Timeline, excuses};
 use serde::Deserialize;
 use workloads::commands::Commands;
-use workloads::commands::end::{Cause, End, Outcome, status};
+use workloads::commands::end::{Cause, End, status};
 use workloads::commands::results::{TestResults, listed, quoted};
 
 use super::after_heal::{Quotes, about};
+use crate::command_facts;
 
-/// Decides which failures count. An execution without a recorded end keeps its outcome.
+/// Finds the failures, and gives each execution the outcome that the table of excuses gives them. One without a recorded end keeps
+/// its outcome.
 /// Returns remarks that quote the failures which were excused although no ordinary fault explains them.
 pub(super) fn judge(
     commands: &Commands,
@@ -32,30 +34,33 @@ pub(super) fn judge(
     // The reader of the operations has already reported a damaged end of the file.
     let mut reader = EventReader::open(&paths.history(), Some(Format::Jsonl))?;
     let events = std::iter::from_fn(|| reader.next_event().ok().flatten());
-    let ends: HashMap<_, _> = events
+    let ends: Ends = events
         .filter_map(|event| Some(((event.process, Some(event.time)), End::deserialize(&event.value).ok()?)))
         .collect();
 
-    let mut last_passed = HashMap::new();
-    for passed in history.operations.iter().filter(|execution| execution.outcome == history::Outcome::Ok) {
-        last_passed.insert(passed.f, passed.call);
-    }
+    let courses = Courses::of(&history.operations, &ends);
     let mut quotes = Quotes::default();
 
     let judged = history.operations.iter().map(|execution| {
         let end = ends.get(&(execution.process, execution.ret));
         let facts = match end {
-            Some(end) => facts(end, commands, last_passed.get(&execution.f).copied() >= execution.ret),
+            Some(end) => command_facts::of(end, commands),
             None => (execution.outcome == history::Outcome::Fail).then(Vec::new),
         };
         let tests = end.and_then(|end| end.tests.as_ref());
         let mut failures = facts.map(|facts| failures(&execution, tests, &facts)).unwrap_or_default();
-        let standing = failures.first().map(|failure| excuses::standing(failure, timeline));
 
+        let mut standings = Vec::new();
+        for failure in &mut failures {
+            failure.facts.extend(end.and_then(|end| courses.after(&execution, end, &failure.symptom)));
+            let standing = excuses::standing(failure, timeline);
+            failure.explanation.extend(end.map(|end| about(end, standing, commands)));
+            standings.push(standing);
+        }
+
+        let standing = standings.into_iter().min();
         if let Some((standing, circumstance)) = standing.zip(end.and_then(|end| end.circumstance.as_ref())) {
             quotes.add(&execution, circumstance, standing);
-            let sentences = about(circumstance, standing, commands);
-            failures.iter_mut().for_each(|failure| failure.explanation += &sentences);
         }
         seen.append(&mut failures);
 
@@ -70,41 +75,64 @@ pub(super) fn judge(
     Ok(quotes.remarks())
 }
 
-/// What was recorded with a failure; `None` if nothing has failed. `has_passed_later` is whether the same command has.
-fn facts(end: &End, commands: &Commands, has_passed_later: bool) -> Option<Vec<Fact>> {
-    Some(vec![match end.outcome(commands) {
-        // The runner might still have retried the test.
-        Outcome::Failure if end.was_cut => Fact::Unconfirmed,
-        Outcome::Failure => return Some(Vec::new()),
-        Outcome::Excused => match end.cause() {
-            Some(Cause::NotServing) => Fact::NotServing,
-            Some(Cause::Connection) => Fact::BrokenConnection,
-            Some(Cause::LongOutage) => Fact::LongOutage,
-            Some(Cause::Election | Cause::Fault | Cause::Unexplained | Cause::NotRecovered) | None => {
-                Fact::ActiveFault
-            }
-        },
-        Outcome::Doubtful if end.cause() == Some(Cause::Connection) => Fact::StaleConnection,
-        Outcome::Doubtful if has_passed_later => Fact::PassedLater,
-        Outcome::Doubtful => Fact::Unconfirmed,
-        Outcome::Inconclusive if end.cause() == Some(Cause::NotRecovered) => Fact::NoPassSinceHeal,
-        Outcome::Inconclusive => Fact::InconclusiveStatus,
-        Outcome::Unread => Fact::UnreadResults,
-        Outcome::FailedWithoutFault | Outcome::NotStarted => Fact::BeforeFaults,
-        Outcome::Success | Outcome::NoContact(_) | Outcome::NoTestPassed | Outcome::Cut(_) => return None,
-    }])
+/// The recorded ends, by their processes and times.
+type Ends = HashMap<(Process, Option<Nanos>), End>;
+
+/// How each command has fared until the end of the run.
+#[derive(Default)]
+struct Courses(HashMap<String, Course>);
+
+#[derive(Default)]
+struct Course {
+    /// The start of its last execution that has passed.
+    passed: Option<Nanos>,
+    /// The last one that has failed although the system had had its time to recover, with its failed tests if it names them all.
+    lasting: Option<(Nanos, Option<HashSet<String>>)>,
 }
 
-/// One for each failed test, and one without a name if there may be others. Without `tests`, the output names one.
+impl Courses {
+    fn of(operations: &Operations, ends: &Ends) -> Self {
+        let mut all = Self::default();
+        for execution in operations.iter() {
+            let end = ends.get(&(execution.process, execution.ret));
+            let course = all.0.entry(execution.f).or_default();
+
+            if execution.outcome == history::Outcome::Ok {
+                course.passed = Some(execution.call);
+            } else if let Some(end) = end.filter(|end| end.exit.is_undisturbed && end.has_failed()) {
+                let tests = end.tests.as_ref().filter(|tests| tests.is_complete);
+                let names = tests
+                    .map(|tests| tests.failed.iter().map(|test| without_generated(&test.name)).collect());
+                course.lasting = Some((execution.call, names));
+            }
+        }
+        all
+    }
+
+    /// What the later executions of its command add to a failure.
+    fn after(&self, execution: &Operation, end: &End, symptom: &Symptom) -> Option<Fact> {
+        let Course { passed, lasting } = self.0.get(&execution.f)?;
+        if *passed >= execution.ret {
+            let is_in_recovery =
+                matches!(end.cause(), Some(Cause::Election | Cause::Fault | Cause::Unexplained));
+            return is_in_recovery.then_some(Fact::PassedLater);
+        }
+
+        // A restart may have cured one test, while a leftover keeps another one failing.
+        let (start, names) = lasting.as_ref()?;
+        let is_listed =
+            names.as_ref().is_none_or(|names| symptom.name.is_empty() || names.contains(&symptom.name));
+        (end.interruption.is_some() && *start >= execution.call && is_listed).then_some(Fact::Leftovers)
+    }
+}
+
+/// One for each failed test, and one without a name if there may be others. A command that names no test is known by
+/// its last message.
 fn failures(execution: &Operation, tests: Option<&TestResults>, facts: &[Fact]) -> Vec<Seen> {
     let end = execution.ret.unwrap_or(execution.call);
     let status = status(execution).unwrap_or("an unknown status");
-    let failure = |name: &str, evidence: String| {
-        let symptom = Symptom {
-            kind: format!("{FAILED}:{}", execution.f),
-            name: without_generated(name),
-            ..Symptom::of_kind(FAILED)
-        };
+    let failure = |name: String, evidence: String| {
+        let symptom = Symptom { kind: format!("{FAILED}:{}", execution.f), name, ..Symptom::of_kind(FAILED) };
         let explanation = format!("The command `{}` ended with {status} at {end}.{evidence}", execution.f);
         let seen = Seen::new(Sign::FailedTest, NAME, symptom, explanation).with(facts.iter().copied());
         let seen = Seen {
@@ -118,25 +146,28 @@ fn failures(execution: &Operation, tests: Option<&TestResults>, facts: &[Fact]) 
 
     let output = execution.error.as_deref().and_then(|error| error.split_once('\n')).unwrap_or_default().1;
     let first = first_failure(output);
-    let evidence = match (&first, last_message(output.lines())) {
+    let last = last_message(output.lines());
+    let by_message = || first.as_deref().or(last).map_or_else(|| status.to_owned(), name_of_line);
+    let evidence = match (&first, last) {
         (Some(first), _) => format!(" Its first failure was {}.", quoted(first)),
         (None, Some(last)) => format!(" Its last message was {}.", quoted(last)),
         (None, None) => String::new(),
     };
 
     let Some(tests) = tests else {
-        return vec![failure(first.as_deref().map_or("", test_in), evidence)];
+        let name = first.as_deref().map_or_else(by_message, |first| without_generated(test_in(first)));
+        return vec![failure(name, evidence)];
     };
 
     let mut all = Vec::from_iter(tests.failed.iter().map(|test| {
         let message =
             if test.message.is_empty() { String::new() } else { format!(": {}", quoted(&test.message)) };
-        failure(&test.name, format!(" The test {} failed{message}.", quoted(&test.name)))
+        failure(without_generated(&test.name), format!(" The test {} failed{message}.", quoted(&test.name)))
     }));
     if all.is_empty() {
-        all.push(failure("", evidence));
+        all.push(failure(by_message(), evidence));
     } else if !tests.is_complete {
-        all.push(failure("", " Its list of failed tests may be incomplete.".to_owned()));
+        all.push(failure(String::new(), " Its list of failed tests may be incomplete.".to_owned()));
     }
     all
 }

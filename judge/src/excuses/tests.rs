@@ -137,6 +137,14 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
             vec![one().with_caveat(errors_after_fault("n3", "not-recovered")), one()]
         }
         Fact::RestartPolicy => vec![exit_with("excused_by", 0.into()), failing(sign)],
+        Fact::LostConnection => {
+            let late = || exit_with("failed_at", "lost-connection".into());
+            vec![late(), late().failing(Panic, AT - 1, "index"), failing(sign)]
+        }
+        Fact::ActiveFault if sign == FailedMigration => {
+            let job = json!({"kind": "job-failed", "time": ms(AT), "node": "n2", "text": "", "detail": "", "is_beside_faults": true});
+            vec![Run::new().with_caveat(job), failing(sign)]
+        }
         Fact::StopSignal => vec![exit_with("failed_at", "stop-signal".into()), failing(sign)],
         Fact::LongOutage if sign == Exit => vec![exit_with("failed_at", "long-outage".into()), failing(sign)],
         Fact::Backlog => {
@@ -154,6 +162,7 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
         | Fact::NoPassSinceHeal
         | Fact::BeforeFaults
         | Fact::UnreadResults
+        | Fact::Leftovers
         | Fact::PassedLater
         | Fact::Unconfirmed => {
             // Another execution at the same time does not share the fact.

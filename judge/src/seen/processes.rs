@@ -65,7 +65,11 @@ pub(crate) fn all(evidence: &Evidence<'_>, timeline: &Timeline) -> Vec<Seen> {
     }
 
     let began = first_acknowledged(events);
-    all.extend(evidence.entries.iter().filter_map(|entry| expected_exit(entry, began)));
+    for entry in evidence.entries {
+        let late = exit_with_panic(entry, &lines, &starts);
+        names.extend(late.as_ref().map(|(node, seen)| (*node, seen.symptom.name.clone())));
+        all.extend(late.map(|(_, seen)| seen).or_else(|| expected_exit(entry, began)));
+    }
     all.extend(events.iter().filter_map(failed_restart));
 
     for line in &lines {
@@ -120,11 +124,29 @@ fn crash(node: &NodeId, time: Nanos, status: &str, line: Option<&Line<'_>>) -> S
     Seen { proof: Proof::Exit { status: status.to_owned(), line }, ..seen }.on(node).during(Span::at(time))
 }
 
+/// An exit after a lost connection that follows a panic of its process. The run has restarted the node without knowing its log.
+fn exit_with_panic<'a>(
+    entry: &'a RunEntry,
+    lines: &[Line<'a>],
+    starts: &Starts<'a>,
+) -> Option<(&'a NodeId, Seen)> {
+    let RunEvent::Exited { time, node, status, .. } = &entry.event else { return None };
+    entry.failed_at.filter(|occasion| *occasion == Occasion::LostConnection)?;
+
+    let process = starts.process(node, *time);
+    let is_last_panic = |line: &&Line<'_>| {
+        line.seen.sign == Sign::Panic && line.process == process && *time <= line.time + SURVIVED
+    };
+    let panic = lines.iter().filter(is_last_panic).max_by_key(|line| line.time)?;
+    Some((node, crash(node, *time, status, Some(panic))))
+}
+
 /// An exit after which the run has gone on, although the node had failed by itself.
 fn expected_exit(entry: &RunEntry, began: Option<Nanos>) -> Option<Seen> {
     let RunEvent::Exited { time, node, status, .. } = &entry.event else { return None };
     let fact = match entry.failed_at {
         _ if entry.excused_by.is_some() || entry.is_restarted => Fact::RestartPolicy,
+        Some(Occasion::LostConnection) => Fact::LostConnection,
         Some(Occasion::StopSignal) => Fact::StopSignal,
         Some(Occasion::LongOutage) => Fact::LongOutage,
         Some(_) if began.is_none_or(|began| *time < began) => Fact::RestartPolicy,

@@ -11,7 +11,7 @@ use internal::text::{count, shortened};
 
 use crate::requirement::Requirement;
 use crate::run_health::show;
-use crate::{Assessed, Evidence, Seen, Sign, Span};
+use crate::{Assessed, Evidence, Fact, Seen, Sign, Span};
 
 /// The name of the fault, and of the check.
 const UPGRADE: &str = "upgrade";
@@ -58,9 +58,11 @@ pub(crate) fn assessed(
 }
 
 fn failed_job(caveat: &Caveat) -> Option<Seen> {
-    let Caveat::JobFailed { time, node, text, detail } = caveat else { return None };
+    let Caveat::JobFailed { time, node, text, detail, is_beside_faults } = caveat else { return None };
     let symptom = Symptom { name: name_of_line(text), ..Symptom::of_kind(MIGRATION_FAILED) };
-    Some(Seen::new(Sign::FailedMigration, UPGRADE, symptom, detail.clone()).on(node).during(Span::at(*time)))
+
+    let seen = Seen::new(Sign::FailedMigration, UPGRADE, symptom, detail.clone());
+    Some(seen.on(node).during(Span::at(*time)).with(is_beside_faults.then_some(Fact::ActiveFault)))
 }
 
 /// The times of a completed upgrade.

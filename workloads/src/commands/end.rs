@@ -1,15 +1,15 @@
-//! What the end of a command says about the system.
+//! What a run records about the end of a command.
 //!
-//! An ordinary test fails at any broken connection. So its failure counts only if it began when the system had had its time
-//! to recover, and no fault came before its end. Within that time a failure needs a [`Cause`], or else it is in doubt.
+//! An ordinary test fails at any broken connection. So each failure has its place among the faults, and after a heal a [`Cause`]. This
+//! file has no rule for them: the judge has.
 
 use std::time::Duration;
 
 use history::{EventKind, Nanos, Operation};
 use serde::{Deserialize, Serialize};
 
+use super::Step;
 use super::results::TestResults;
-use super::{Commands, Step};
 
 /// The statuses by which a shell, or `env`, says that it could not execute a program.
 const NOT_EXECUTED: [i32; 2] = [126, 127];
@@ -77,6 +77,7 @@ pub enum Cut {
     Stopped,
 }
 
+/// What an end means for the course of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
     Success,
@@ -86,7 +87,7 @@ pub enum Outcome {
     NoTestPassed,
     /// Status 0 with results that cannot be told, where a failure would count.
     Unread,
-    /// A violation.
+    /// A violation, unless it lasts and leftovers can explain it.
     Failure,
     /// A failure that a fault may have caused.
     Excused,
@@ -179,17 +180,14 @@ pub struct End {
 }
 
 impl End {
-    /// A pipe can hide the status of a runner, so status 0 also needs a passed test and no failed one.
-    pub fn outcome(&self, commands: &Commands) -> Outcome {
-        let of_failure = self.exit.of_failure(commands, self.cause());
-        match &self.tests {
-            _ if self.exit.code != Some(0) => of_failure,
-            Some(tests) if tests.has_failure => of_failure,
-            Some(tests) if tests.unread.is_some() && of_failure == Outcome::Excused => of_failure,
-            Some(tests) if tests.unread.is_some() => Outcome::Unread,
-            Some(tests) if tests.passed == Some(0) && self.exit.step != Step::Setup => Outcome::NoTestPassed,
-            _ => Outcome::Success,
-        }
+    /// A pipe can hide the status of a runner, so a failed test counts after status 0 too.
+    pub fn has_failed(&self) -> bool {
+        self.exit.code != Some(0) || self.tests.as_ref().is_some_and(|tests| tests.has_failure)
+    }
+
+    /// Whether it has status 0, and results that cannot be told.
+    pub fn is_unread(&self) -> bool {
+        !self.has_failed() && self.tests.as_ref().is_some_and(|tests| tests.unread.is_some())
     }
 
     pub fn cause(&self) -> Option<Cause> {
@@ -198,26 +196,8 @@ impl End {
 }
 
 impl Exit {
-    fn of_failure(&self, commands: &Commands, cause: Option<Cause>) -> Outcome {
-        let is_inconclusive =
-            commands.inconclusive.iter().any(|status| Some(i32::from(*status)) == self.code);
-        let is_not_executed = self.code.is_some_and(|code| NOT_EXECUTED.contains(&code));
-
-        match self.step {
-            _ if is_inconclusive => Outcome::Inconclusive,
-            _ if is_not_executed && !self.has_worked => Outcome::NotStarted,
-            Step::Setup if !commands.is_template() => Outcome::FailedWithoutFault,
-            // It cannot be repeated, because it may consume the data.
-            Step::Final if cause == Some(Cause::Connection) => Outcome::Doubtful,
-            Step::Setup | Step::Final => Outcome::Failure,
-            Step::Run if cause == Some(Cause::LongOutage) => Outcome::Excused,
-            Step::Run if commands.expects_faults => Outcome::Failure,
-            Step::Run if self.is_before_faults => Outcome::FailedWithoutFault,
-            Step::Run if self.is_undisturbed => Outcome::Failure,
-            Step::Run if matches!(cause, Some(Cause::Unexplained | Cause::Election | Cause::Fault)) => {
-                Outcome::Doubtful
-            }
-            Step::Run => Outcome::Excused,
-        }
+    /// Whether a shell has not found a program of a command that has never worked.
+    pub fn was_not_started(&self) -> bool {
+        !self.has_worked && self.code.is_some_and(|code| NOT_EXECUTED.contains(&code))
     }
 }

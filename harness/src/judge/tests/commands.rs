@@ -131,3 +131,75 @@ fn unread_results_are_a_doubt_unless_a_fault_explains_them() {
     assert_verdict(with_tests(true, tests.clone()), Unknown, "The command `run` ended with");
     assert_verdict(with_tests(false, tests), Valid, "failed around a fault");
 }
+
+/// A failure in the time to recover, with this cause.
+fn after_heal(cause: &str) -> Facts {
+    let mut end = exit(1, false);
+    end["circumstance"] = json!({"cause": cause, "detail": "its evidence"});
+    with_failure("info", end)
+}
+
+#[test]
+fn failure_after_a_heal_is_excused_only_by_a_probe_or_a_connection() {
+    for cause in ["not-serving", "connection"] {
+        assert_verdict(after_heal(cause), Valid, "Excused after a heal");
+    }
+    for cause in ["election", "fault", "unexplained"] {
+        assert_verdict(after_heal(cause), Unknown, "`ready = ");
+        assert_verdict(after_heal(cause), Unknown, "`--inconclusive 75`");
+    }
+}
+
+/// The third execution fails long after the heal, and so does the last one, unless it has no end here.
+fn with_lasting_failure(third: &Value, last: Option<&Value>) -> Facts {
+    let mut facts = with_failure("fail", third.clone());
+    if let Some(end) = last {
+        let completion = &mut facts.history[7];
+        completion["type"] = "fail".into();
+        completion["error"] = "exit status 1".into();
+        completion["value"] = end.clone();
+    }
+    facts
+}
+
+#[test]
+fn test_that_keeps_failing_is_a_doubt_only_after_an_interrupted_execution() {
+    let plain = exit(1, true);
+    let mut interrupted = plain.clone();
+    interrupted["interruption"] = json!(ms(750));
+
+    assert_verdict(with_lasting_failure(&interrupted, Some(&interrupted)), Unknown, "was interrupted at");
+    assert_verdict(with_lasting_failure(&plain, Some(&plain)), Violation, "No execution passed after");
+    assert_verdict(with_lasting_failure(&plain, Some(&interrupted)), Violation, "exit status 1");
+    assert_verdict(with_lasting_failure(&interrupted, None), Violation, "1 later execution passed");
+}
+
+#[test]
+fn leftover_of_one_test_does_not_cover_another_that_a_restart_has_cured() {
+    let failing = |names: &[&str]| {
+        let failed = Vec::from_iter(names.iter().map(|name| json!({"name": name})));
+        let mut end = exit(1, true);
+        end["interruption"] = json!(ms(750));
+        end["tests"] = json!({"failed": failed, "has_failure": true, "is_complete": true});
+        end
+    };
+    let both = failing(&["cart", "login"]);
+
+    assert_verdict(with_lasting_failure(&both, Some(&both)), Unknown, "was interrupted at");
+    assert_verdict(with_lasting_failure(&both, Some(&failing(&["cart"]))), Violation, "`login`");
+}
+
+#[test]
+fn command_without_named_tests_is_named_by_its_last_message() {
+    let name = |output: &str| {
+        let mut facts = with_tests(true, json!({"has_failure": false, "is_complete": false}));
+        facts.history[5]["value"]["code"] = 1.into();
+        facts.history[5]["error"] = format!("exit status 1\n{output}").into();
+        facts.judged().incidents.remove(0).symptom.name
+    };
+
+    assert_eq!(name("checking 3 orders\norder 17 is lost"), "order # is lost");
+    assert_eq!(name("order 2041 is lost"), "order # is lost");
+    assert_eq!(name("order 17 is duplicated"), "order # is duplicated");
+    assert_eq!(name(""), "exit status 1");
+}

@@ -14,7 +14,6 @@ use machine::process::RunningCommand;
 use parking_lot::Mutex;
 use serde_json::json;
 use workloads::Rng;
-use workloads::commands::Step;
 use workloads::commands::end::{Cut, End, Exit, NO_TEST_PASSED, Outcome, late_on};
 use workloads::commands::results::{TestResults, listed};
 
@@ -24,6 +23,7 @@ use super::recovery::Start;
 use super::results::Awaited;
 use super::{CommandLoad, POLL_PERIOD};
 use crate::cluster::assertions::AssertionFiles;
+use crate::command_facts;
 
 /// Separates the seeds of executions from the choice of commands.
 const SEED_STREAM: u64 = 0x7365_6564;
@@ -262,8 +262,8 @@ impl CommandLoad {
         let mut end = End { exit, tests: Some(tests), was_cut, circumstance: None, interruption: None };
 
         // Another command that was cut off has not given up by itself.
-        let is_ordinary = command.step == Step::Run && !self.commands.expects_faults;
-        match end.outcome(&self.commands) {
+        let is_ordinary = self.commands.is_ordinary(command.step);
+        match command_facts::outcome(&end, &self.commands) {
             Outcome::Failure | Outcome::Excused if is_ordinary || !was_cut => {
                 end.circumstance = self.circumstance(command, start).await;
             }
@@ -273,14 +273,16 @@ impl CommandLoad {
             _ => {}
         }
 
-        if is_ordinary && matches!(end.outcome(&self.commands), Outcome::Failure | Outcome::Doubtful) {
+        if is_ordinary
+            && matches!(command_facts::outcome(&end, &self.commands), Outcome::Failure | Outcome::Doubtful)
+        {
             end.interruption = self.earlier_interruption(command, start).await;
         }
         end
     }
 
     async fn outcome(&self, command: &Command, end: Result<&End, Cut>, started: &Started) -> Outcome {
-        let outcome = end.map_or_else(Outcome::Cut, |end| end.outcome(&self.commands));
+        let outcome = end.map_or_else(Outcome::Cut, |end| command_facts::outcome(end, &self.commands));
         if outcome != Outcome::Success {
             return outcome;
         }
