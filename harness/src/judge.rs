@@ -41,7 +41,7 @@ use history::{
     read_run_entries,
 };
 use judge::incident::Incident;
-use judge::requirement::Step;
+use judge::requirement::{Step, StepEnd};
 use judge::{Decision, Ledger, ReasonParts, Remainder};
 use workloads::Workload;
 
@@ -148,6 +148,7 @@ pub(crate) type Recorded = (History, Option<Truncation>);
 pub struct Unrecorded {
     pub(crate) events: Vec<RunEvent>,
     pub(crate) caveats: Vec<Caveat>,
+    pub(crate) steps: Vec<StepEnd>,
     /// `--ignore-traces`.
     pub(crate) ignores_traces: bool,
     /// They are removed from the lines that name a symptom, because a name is a changed and shortened line.
@@ -168,7 +169,7 @@ impl Unrecorded {
             }
         }
         for caveat in caveats {
-            if let Caveat::JobFailed { text, .. } = caveat {
+            if let Caveat::JobFailed { text, .. } | Caveat::LastWords { text, .. } = caveat {
                 clean(text);
             }
         }
@@ -188,6 +189,8 @@ pub fn run_as(
     if record.crashes.is_some() {
         return crash_test::report(paths, record, claim);
     }
+
+    record.steps.extend_from_slice(&unrecorded.steps);
 
     // The evidence of this step is a file of its own, which a copy of the run may lack.
     if !history::assertions::path(paths).exists() {
@@ -230,7 +233,7 @@ fn load(
         caveats.extend(quotes.into_iter().map(|detail| Caveat::Remark { detail }));
     }
 
-    crashes::explain(paths, &mut events);
+    caveats.extend(crashes::last_words(paths, &events, &history));
     unrecorded.remove_secrets(&mut events, &mut caveats);
     let excused = excused_exits(&entries);
     caveats.extend(excused.map(|exits| Caveat::Remark { detail: format!("`restart` excused {exits}.") }));

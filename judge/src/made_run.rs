@@ -141,6 +141,13 @@ impl Run {
                 let events =
                     [line(format!("fatal: {word}")), exit(millis), event(millis + 50, "started", start)];
                 self.events.extend(events);
+                self.caveats.push(Caveat::LastWords {
+                    time: Nanos::from_millis(millis),
+                    node: NodeId::numbered(2),
+                    file: "log".to_owned(),
+                    line: 1,
+                    text: format!("fatal: {word}"),
+                });
                 self.events.push(event(0, "started", json!({"node": node, "pid": 7, "generation": 0})));
             }
             Sign::FailedRestart => {

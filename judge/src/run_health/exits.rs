@@ -2,11 +2,11 @@
 
 use checker::text::joined;
 use checker::{CheckOutcome, CheckResult, Finding};
-use history::{Nanos, NodeId, RunEvent};
+use history::{NodeId, RunEvent};
 use internal::lists::distinct;
 
 use super::{CRASH, FORBIDDEN_LOG, first_acknowledged};
-use crate::seen::{Judged, Proof, processes};
+use crate::seen::{Judged, Proof};
 
 /// The kind of failure of a run that never began, because a node ended by itself or the system did not serve.
 pub const NOT_STARTED: &str = "not-started";
@@ -47,16 +47,6 @@ fn ended_at_start(events: &[RunEvent]) -> Option<(&NodeId, &str)> {
         _ => None,
     });
     ended.filter(|_| first_acknowledged(events).is_none())
-}
-
-/// The unexpected exits after the first acknowledged write that no forbidden line explains.
-pub fn unexplained_exits(events: &[RunEvent]) -> Vec<(&NodeId, Nanos)> {
-    let explained = processes::explained_exits(events);
-    let exits = after_first_write(events).filter_map(|event| match event {
-        RunEvent::Exited { time, node, licensed: false, .. } => Some((node, *time)),
-        _ => None,
-    });
-    exits.filter(|exit| !explained.contains(exit)).collect()
 }
 
 /// Whether a node has exited unexpectedly, or has not started again, after the first acknowledged write.
@@ -115,7 +105,7 @@ pub(super) fn log_check(events: &[RunEvent], judged: &[Judged]) -> CheckResult {
 
 #[cfg(test)]
 mod tests {
-    use history::{History, RunInfo};
+    use history::{Caveat, History, Nanos, RunInfo};
 
     use super::*;
     use crate::rows::exited;
@@ -163,65 +153,55 @@ mod tests {
         }
     }
 
-    /// Each symptom with the number of its occurrences.
-    fn symptoms(events: &[RunEvent]) -> Vec<String> {
+    /// Each symptom with the number of its occurrences. `words` are the last ones of the exits at these times.
+    fn symptoms(events: &[RunEvent], words: &[(u64, &str)]) -> Vec<String> {
         let events = [&[started(0), RunEvent::FirstAcknowledged { time: Nanos(1) }], events].concat();
-        let incidents = decision(&events).incidents;
+        let caveats = Vec::from_iter(words.iter().map(|&(millis, text)| Caveat::LastWords {
+            time: Nanos::from_millis(millis),
+            node: NodeId::numbered(1),
+            file: "log".to_owned(),
+            line: 1,
+            text: text.to_owned(),
+        }));
+
+        let info = RunInfo::default();
+        let history = History::default();
+        let incidents =
+            decide(&Case::new(Evidence { caveats: &caveats, ..Evidence::new(&info, &history, &events) }))
+                .incidents;
         incidents.iter().map(|incident| format!("{} {}", incident.count, incident.symptom.words())).collect()
     }
 
     #[test]
-    fn crash_is_named_after_its_last_line_and_hides_no_other_line() {
+    fn crash_is_named_by_its_last_words_and_hides_no_other_line() {
         let events = [
             at(100, forbidden(1, 3, "panic: new")),
-            at(200, forbidden(1, 5, "panic: index 7")),
-            at(900, forbidden(1, 9, "panic: index 12")),
+            at(200, forbidden(1, 5, "BUG in index 7")),
+            at(900, forbidden(1, 9, "BUG in index 12")),
             exited(1000, 1, false),
         ];
-        assert_eq!(symptoms(&events), ["1 crash: panic: index #", "1 forbidden log: panic: new"]);
+        let found = symptoms(&events, &[(1000, "BUG in index 12")]);
+        assert_eq!(found, ["1 crash: BUG in index #", "1 forbidden log: panic: new"]);
     }
 
     #[test]
-    fn each_crash_of_a_node_has_the_line_of_its_own_process() {
-        let panic = |millis| at(millis, forbidden(1, millis, "panic: known"));
-        let exit = |millis| exited(millis, 1, false);
-        let events =
-            [panic(900), exit(1000), started(2000), exit(3000), started(4000), panic(4900), exit(5000)];
-
-        assert_eq!(symptoms(&events), ["2 crash: panic: known", "1 crash: signal 9"]);
+    fn crash_without_last_words_is_named_by_its_status_and_not_by_a_line() {
+        let events = [at(900, forbidden(1, 3, "panic: recovered")), exited(1000, 1, false)];
+        assert_eq!(symptoms(&events, &[]), ["1 crash: signal 9", "1 forbidden log: panic: recovered"]);
     }
 
     #[test]
-    fn crash_long_after_a_panic_is_not_named_after_it() {
-        let events = [at(100, forbidden(1, 3, "panic: recovered")), exited(9000, 1, false)];
-        assert_eq!(symptoms(&events), ["1 crash: signal 9", "1 forbidden log: panic: recovered"]);
-    }
+    fn failed_restart_has_the_name_of_its_own_process() {
+        let failed = |millis| RunEvent::RestartFailed {
+            time: Nanos::from_millis(millis),
+            node: NodeId::numbered(1),
+            detail: String::new(),
+        };
+        let events = [exited(1000, 1, false), failed(1001), started(2000), failed(9000)];
 
-    #[test]
-    fn forbidden_line_without_a_panic_is_a_symptom_beside_its_crash() {
-        let events = |millis| [at(millis, forbidden(1, 3, "BUG in the index")), exited(1000, 1, false)];
-
-        assert_eq!(symptoms(&events(900)), ["1 crash: signal 9", "1 forbidden log: BUG in the index"]);
-        assert_eq!(
-            symptoms(&events(1000)),
-            ["1 crash: signal 9"],
-            "the last words of a process only explain it"
-        );
-    }
-
-    #[test]
-    fn crash_quotes_its_line_and_not_that_of_another_node() {
-        let first = RunEvent::FirstAcknowledged { time: Nanos(1) };
-        let events = |node| [first.clone(), exited(1000, 1, false), forbidden(node, 9, "KeyError: 'b'")];
-
-        let text =
-            "Node n1 crashed with signal 9 at 1.0 s. Its log says: KeyError: 'b' (nodes/n1/stdout.log:9).";
-        assert_eq!(crash(&events(1)).anomalies[0].explanation, text);
-        assert_eq!(forbidden_log(&events(1)).result.outcome, CheckOutcome::Violation);
-        assert!(unexplained_exits(&events(1)).is_empty());
-
-        assert_eq!(unexplained_exits(&events(2)), [(&NodeId::numbered(1), Nanos::from_millis(1000))]);
-        assert_eq!(forbidden_log(&events(2)).anomalies.len(), 1);
+        let mut found = symptoms(&events, &[(1000, "no root")]);
+        found.sort();
+        assert_eq!(found, ["1 crash: no root", "1 restart failed", "1 restart failed: no root"]);
     }
 
     #[test]

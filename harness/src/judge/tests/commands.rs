@@ -195,7 +195,9 @@ fn command_without_named_tests_is_named_by_its_last_message() {
         let mut facts = with_tests(true, json!({"has_failure": false, "is_complete": false}));
         facts.history[5]["value"]["code"] = 1.into();
         facts.history[5]["error"] = format!("exit status 1\n{output}").into();
-        facts.judged().incidents.remove(0).symptom.name
+
+        let folder = tempfile::tempdir().unwrap();
+        facts.judged_in(&history::RunPaths::new(folder.path())).incidents.remove(0).symptom.name
     };
 
     assert_eq!(name("checking 3 orders\norder 17 is lost"), "order # is lost");
