@@ -47,6 +47,8 @@ pub enum Fact {
     /// The line has a string of `allowed_log`.
     AllowedLine,
     RestartPolicy,
+    /// A role had answered a process nothing since a fault cut their connection, and the process logged no panic.
+    LostConnection,
     StopSignal,
     LongOutage,
     /// The check had reported such anomalies less and less often, until the time to settle was over.
@@ -62,6 +64,8 @@ pub enum Fact {
     BeforeFaults,
     /// The results of a command cannot be read.
     UnreadResults,
+    /// An ordinary test has kept failing since an interrupted execution, while the system served.
+    Leftovers,
     /// A command failed within the time to recover, and has passed later.
     PassedLater,
     /// A command failed within the time to recover, or shakedown ended it before its runner was done.

@@ -46,14 +46,20 @@ struct Crash<'a> {
 pub(crate) fn all(evidence: &Evidence<'_>, timeline: &Timeline) -> Vec<Seen> {
     let events = evidence.events;
     let starts = Starts::of(events);
+    let lines = lines(evidence, &starts);
+    let late_panics = late_panics(evidence.entries, &lines, &starts);
     let last_words = last_words(evidence.caveats);
 
     let mut all = Vec::new();
     let mut crashes = FxHashMap::default();
     let mut names = FxHashSet::default();
     for event in events {
-        let RunEvent::Exited { time, node, status, licensed: false, .. } = event else { continue };
-        let words = last_words.get(&(node, *time));
+        let RunEvent::Exited { time, node, status, licensed, .. } = event else { continue };
+        let panic = late_panics.get(&(node, *time));
+        if *licensed && panic.is_none() {
+            continue;
+        }
+        let words = panic.or(last_words.get(&(node, *time)));
 
         let seen = crash(node, *time, status, words);
         if excuses::standing(&seen, timeline) == Standing::Violation {
@@ -65,10 +71,22 @@ pub(crate) fn all(evidence: &Evidence<'_>, timeline: &Timeline) -> Vec<Seen> {
     }
 
     let began = first_acknowledged(events);
-    all.extend(evidence.entries.iter().filter_map(|entry| expected_exit(entry, began)));
+    let has_panicked = |seen: &Seen| {
+        seen.node
+            .as_ref()
+            .zip(seen.span)
+            .is_some_and(|(node, span)| late_panics.contains_key(&(node, span.to)))
+    };
+    all.extend(
+        evidence
+            .entries
+            .iter()
+            .filter_map(|entry| expected_exit(entry, began))
+            .filter(|seen| !has_panicked(seen)),
+    );
     all.extend((0..events.len()).filter_map(|at| failed_restart(&events[..=at], &last_words)));
 
-    for line in lines(evidence, &starts) {
+    for line in lines {
         let is_named = names.contains(&(line.process.0, line.seen.symptom.name.clone()));
         if !is_named && !crashes.get(&line.process).is_some_and(|crash| crash.has(&line)) {
             all.push(line.seen);
@@ -89,6 +107,21 @@ fn last_words(caveats: &[Caveat]) -> LastWords<'_> {
         }
     }
     all
+}
+
+/// The panics with which processes have ended after a lost connection. The run has restarted them without knowing their logs.
+fn late_panics<'a>(entries: &'a [RunEntry], lines: &[Line<'a>], starts: &Starts<'a>) -> LastWords<'a> {
+    let late = entries.iter().filter(|entry| entry.failed_at == Some(Occasion::LostConnection));
+    let panics = late.filter_map(|entry| {
+        let RunEvent::Exited { time, node, .. } = &entry.event else { return None };
+        let process = starts.process(node, *time);
+
+        let own = lines.iter().filter(|line| line.seen.sign == Sign::Panic && line.process == process);
+        let last = own.max_by_key(|line| line.time).filter(|line| *time <= line.time + SCRIPT_TIME)?;
+        let Proof::Line(quoted) = &last.seen.proof else { return None };
+        Some(((node, *time), Words { text: last.text, quoted: quoted.clone() }))
+    });
+    panics.collect()
 }
 
 impl Crash<'_> {
@@ -121,6 +154,7 @@ fn expected_exit(entry: &RunEntry, began: Option<Nanos>) -> Option<Seen> {
     let RunEvent::Exited { time, node, status, .. } = &entry.event else { return None };
     let fact = match entry.failed_at {
         _ if entry.excused_by.is_some() || entry.is_restarted => Fact::RestartPolicy,
+        Some(Occasion::LostConnection) => Fact::LostConnection,
         Some(Occasion::StopSignal) => Fact::StopSignal,
         Some(Occasion::LongOutage) => Fact::LongOutage,
         Some(_) if began.is_none_or(|began| *time < began) => Fact::RestartPolicy,

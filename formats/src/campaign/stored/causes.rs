@@ -33,7 +33,15 @@ fn convert_bug(bug: &mut Bug, rows: &[Row]) {
     for symptom in bug.symptoms.iter_mut().filter(|symptom| symptom.outline.is_empty()) {
         symptom.outline = outline(symptom, &results).unwrap_or_else(|| vec![String::new()]);
     }
+    widen_unnamed_commands(&mut bug.symptoms);
     bug.parts.iter_mut().for_each(|part| convert_bug(part, rows));
+}
+
+/// A command without named tests had no name, and today has its last message. Beside named tests, no name means an incomplete list.
+fn widen_unnamed_commands(of_bug: &mut [Symptom]) {
+    let named = Vec::from_iter(of_bug.iter().filter(|one| !one.name.is_empty()).map(|one| one.kind.clone()));
+    let unnamed = of_bug.iter_mut().filter(|one| one.is_unnamed_test() && !named.contains(&one.kind));
+    unnamed.for_each(super::symptom::widen);
 }
 
 /// Empty if the name has not changed. `None` if nothing is known of the new one.
@@ -96,4 +104,23 @@ fn quoted_lines(anomaly: &IncidentSummary, result: &RunResult) -> Vec<String> {
     names
         .filter(|name| quoted.is_some() || name.split(' ').filter(|word| word.len() > 1).count() > 1)
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::outline::may_be;
+
+    #[test]
+    fn stored_command_without_a_name_is_recognized_by_any_last_message() {
+        let named = |name: &str| Symptom { name: name.to_owned(), ..Symptom::of_kind("command-failed:run") };
+        let is_recognized = |stored: &[&str]| {
+            let mut symptoms = Vec::from_iter(stored.iter().map(|name| named(name)));
+            widen_unnamed_commands(&mut symptoms);
+            may_be(&symptoms[0], &named("order # is lost"))
+        };
+
+        assert!(is_recognized(&[""]));
+        assert!(!is_recognized(&["", "test_total"]), "it stood for the rest of a list");
+    }
 }
