@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{NodeId, RunEvent};
+use crate::{Nanos, NodeId, RunEvent};
 
 /// A line of `nemesis.jsonl` with all its fields.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -30,6 +30,14 @@ pub struct RunEntry {
     /// For an exit that was expected, although the node has failed by itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_at: Option<Occasion>,
+    /// Marks the exit of a node that was killed because it had outlasted the time limit after its stop signal. The status is that
+    /// of its main process, and a launch script may have obeyed the signal.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignored_stop_signal: bool,
+    /// For a start: the time of the node's last call of `sync` or `syncfs` from before which a power failure has undone changes.
+    /// A real disk would have kept them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undone_sync: Option<Nanos>,
     /// For the start of a node that has two builds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<NodeBuild>,
@@ -79,6 +87,8 @@ impl RunEntry {
             excused_by: None,
             is_restarted: false,
             failed_at: None,
+            ignored_stop_signal: false,
+            undone_sync: None,
             build: None,
             explains_failures: false,
         }

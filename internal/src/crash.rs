@@ -4,9 +4,6 @@
 use serde::{Deserialize, Serialize};
 use strum::VariantArray;
 
-/// The sentence that follows a loss which these calls could have prevented.
-pub const UNSEEN_SYNCS: &str = "The simulated disk is at fault only if the server relies on `sync` or `syncfs`, which that disk ignores.";
-
 /// What a crash leaves on a disk, from the weakest to the strongest. All but the first are power failures.
 #[derive(
     Debug,

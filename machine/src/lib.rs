@@ -33,6 +33,7 @@ pub mod process;
 pub mod procfs;
 pub mod resources;
 mod rng;
+mod seccomp;
 pub mod shortage;
 mod sink;
 pub mod starvation;

@@ -6,7 +6,7 @@
 //! writable mappings are written back later, at the latest when the disk is unmounted.
 //!
 //! It never accesses the mount point. Limits: `sync`, `syncfs` and `sync_file_range` are not passed on and save
-//! nothing; `fuser` does not pass on `O_TMPFILE`; the backing directory must be on one file system.
+//! nothing (see `sync_calls`); `fuser` does not pass on `O_TMPFILE`; the backing directory must be on one file system.
 
 mod metadata;
 mod names;

@@ -22,6 +22,7 @@ use rustix::process::{Resource, getrlimit};
 use super::Promises;
 use super::image::Image;
 use super::journal::Journal;
+use super::unseen_sync::UnseenSync;
 use super::usage::{Access, Usage};
 
 pub(super) const ROOT: u64 = 1;
@@ -147,6 +148,7 @@ pub struct Inodes {
     pub(super) open_limit: usize,
     pub(super) usage: Arc<Usage>,
     pub(super) journal: Journal,
+    pub(super) unseen_sync: Mutex<Option<UnseenSync>>,
 }
 
 impl Inodes {
@@ -170,6 +172,7 @@ impl Inodes {
             open_limit,
             usage: Arc::default(),
             journal,
+            unseen_sync: Mutex::default(),
         })
     }
 

@@ -5,6 +5,7 @@
 //! * `filesystem` passes requests on, `inodes` has the files, `image` tracks the saved contents of each,
 //!   `journal` the saved names and sizes, `failure` has the active faults, and `corruption` the corrupt bytes.
 //! * `usage` records whether the node uses the disk at all.
+//! * `sync_calls` notices the calls that FUSE does not pass on, and `unseen_sync` has what they would have saved.
 //! * [`recording`] logs all changes, and builds the states that a crash could have left from the log.
 //!
 //! In a power failure the processes are killed first. Then the disk is unmounted, so that the kernel writes mapped
@@ -20,7 +21,9 @@ mod journal;
 #[cfg(test)]
 mod model_tests;
 pub mod recording;
+pub(crate) mod sync_calls;
 pub mod tree;
+mod unseen_sync;
 pub(crate) mod unsupported;
 mod usage;
 mod xattr;
@@ -34,6 +37,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use fuser::{Config, Session, SessionACL};
+use history::Nanos;
 use regex_lite::Regex;
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
@@ -93,6 +97,8 @@ pub struct Disk {
     pub usage: Arc<Usage>,
     purpose: parking_lot::Mutex<Purpose>,
     mounted: Mutex<Option<Mounted>>,
+    /// See [`Self::undone_sync`].
+    undone_sync: parking_lot::Mutex<Option<Nanos>>,
 }
 
 #[derive(Debug)]
@@ -146,6 +152,26 @@ impl Disk {
         if let Some(mounted) = &*self.mounted.lock().await {
             save_files(&mounted.inodes);
         }
+    }
+
+    /// A process has called `sync` or `syncfs`, which saves nothing.
+    async fn note_sync(&self, time: Nanos) {
+        let mounted = self.mounted.lock().await;
+        if let Purpose::Recording(log) = &*self.purpose.lock() {
+            log.note_sync(time);
+        }
+        if let Some(mounted) = &*mounted {
+            mounted.inodes.note_sync(time);
+        }
+    }
+
+    /// The time of the last call of `sync` or `syncfs` from before which a power failure has undone changes.
+    pub fn undone_sync(&self) -> Option<Nanos> {
+        *self.undone_sync.lock()
+    }
+
+    pub(crate) fn set_undone_sync(&self, time: Option<Nanos>) {
+        *self.undone_sync.lock() = time;
     }
 
     async fn begin(&self, guardian: &Guardian, inodes: Arc<Inodes>) -> Result<Mounted, DiskError> {
@@ -278,9 +304,19 @@ fn save_files(inodes: &Inodes) {
 
 /// Applies a power failure to an unmounted disk: unsaved changes are lost, as decided by the seed, or all of them without one.
 pub(crate) fn cut_files(inodes: &Inodes, seed: Option<u64>) -> io::Result<Loss> {
+    Ok(cut_with_sync(inodes, seed)?.0)
+}
+
+/// The same, with the new [`Disk::undone_sync`] if there is one.
+pub(crate) fn cut_with_sync(inodes: &Inodes, seed: Option<u64>) -> io::Result<(Loss, Option<Nanos>)> {
+    let at_risk = inodes.at_risk();
+
     let mut rng = seed.map(SeededRng::new);
-    let names = cut_journal(inodes, rng.as_mut())?.len() as u64;
-    Ok(Loss { names, ..cut_contents(inodes, rng.as_mut())? })
+    let undone = cut_journal(inodes, rng.as_mut())?;
+    let contents = cut_contents(inodes, rng.as_mut())?;
+
+    let sync = at_risk.and_then(|at_risk| at_risk.undone_by(&undone, !contents.is_none()));
+    Ok((Loss { names: undone.len() as u64, ..contents }, sync))
 }
 
 /// Returns the calls that it has undone.

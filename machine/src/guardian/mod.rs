@@ -101,6 +101,15 @@ pub enum GuardianEvent {
 /// The other ends of the standard input and output of a process.
 pub(crate) type Pipes = [OwnedFd; 2];
 
+/// What the orchestrator gets of a new process.
+#[derive(Debug)]
+pub struct Descriptors {
+    /// Those of a command with `is_piped`.
+    pub(crate) pipes: Option<Pipes>,
+    /// That of a command with `reports_syncs`, if the machine allows one.
+    pub(crate) sync_listener: Option<OwnedFd>,
+}
+
 /// The orchestrator's end of the control socket. Dropping it ends the guardian and everything below it.
 #[derive(Debug)]
 pub struct Guardian {
@@ -144,7 +153,7 @@ impl Guardian {
         self.ask(Request::Open { path: path.to_owned() }).await.map(|(answer, [])| answer)
     }
 
-    /// Starts the process of a node and returns once it runs the program, with the pipes of a command with `is_piped`.
+    /// Starts the process of a node and returns once it runs the program.
     ///
     /// # Errors
     /// When the node is already running, or the program cannot be executed; the reason names the step.
@@ -152,10 +161,14 @@ impl Guardian {
         &self,
         node: &NodeId,
         command: SpawnCommand,
-    ) -> Result<(Identity, Option<Pipes>), GuardianError> {
-        let (identity, pipes) =
+    ) -> Result<(Identity, Descriptors), GuardianError> {
+        let pipe_count = if command.is_piped { 2 } else { 0 };
+        let (identity, mut pipes) =
             self.exchange(Request::Spawn { node: node.clone(), command: Box::new(command) }).await?;
-        Ok((serde_json::from_value(identity).expect("invariant: it is an identity"), pipes.try_into().ok()))
+
+        let sync_listener = pipes.drain(pipe_count.min(pipes.len())..).next();
+        let descriptors = Descriptors { pipes: pipes.try_into().ok(), sync_listener };
+        Ok((serde_json::from_value(identity).expect("invariant: it is an identity"), descriptors))
     }
 
     /// The same for a command with pipes and a [`SpawnCommand::host`]; `None` if that is a node which is not running, or has got

@@ -24,7 +24,9 @@ use super::networks::Networks;
 use super::nodes::{Nodes, kill_descendants};
 use super::programs::Programs;
 use super::sys::{self, Launch, Place};
-use super::wire::{Answer, LINE_LIMIT_BYTES, Message, Mounter, Request, SpawnCommand, send_descriptors};
+use super::wire::{
+    Answer, LINE_LIMIT_BYTES, Message, Mounter, Request, SpawnCommand, receive_descriptor, send_descriptors,
+};
 use super::{Context, GuardianEvent, commands_host};
 use crate::clock::{ClockFile, Following, probe};
 
@@ -194,7 +196,7 @@ impl Server {
         })
     }
 
-    /// Also returns the other ends of its input and output, if they are pipes.
+    /// Also returns the other ends of its input and output, if they are pipes, and then the listener for its syncs.
     fn spawn(&mut self, name: NodeId, command: &SpawnCommand) -> Result<Answer, String> {
         if let Some(identity) = self.nodes.identity(&name) {
             return Err(format!("{name} is running already: {identity}"));
@@ -206,7 +208,7 @@ impl Server {
             return Ok((Value::Null, Vec::new()));
         }
 
-        let (pipes, ends) = if command.is_piped {
+        let (pipes, mut ends) = if command.is_piped {
             let pipe = || io::pipe().context("cannot open a pipe");
             let (stdin, input) = pipe()?;
             let (output, stdout) = pipe()?;
@@ -233,10 +235,16 @@ impl Server {
         let mut following = command.clock.as_ref().map(follow).transpose()?;
 
         let network = self.networks.of(command.host.as_ref().unwrap_or(&name));
-        let pid = match sys::spawn(Launch { node: &name, command, place, pipes, network }) {
+        let sockets =
+            command.reports_syncs.then(UnixStream::pair).transpose().context("cannot open a socket")?;
+        let (from_child, to_guardian) = sockets.unzip();
+        let pid = match sys::spawn(Launch { node: &name, command, place, pipes, network, to_guardian }) {
             Err(reason) if reason == NODE_HAS_ENDED => return Ok((Value::Null, Vec::new())),
             spawned => spawned?,
         };
+        // The child has closed its end, so this does not block.
+        ends.extend(from_child.and_then(|socket| receive_descriptor(&socket).ok()));
+
         if let Some(following) = &mut following {
             following.start(pid).inspect_err(|_| sys::give_up(pid)).context("cannot get simulated clocks")?;
         }

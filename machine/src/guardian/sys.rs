@@ -34,6 +34,7 @@ use rustix::thread::{
 use super::wire::{Account, SpawnCommand, receive_descriptors, send_descriptors};
 use super::{Container, Context, inits, nobody};
 use crate::clock::trace;
+use crate::disk::sync_calls;
 use crate::procfs::{Image, NODE_VARIABLE, mark};
 
 /// The highest signal number of Linux.
@@ -58,6 +59,8 @@ pub(super) struct Launch<'a> {
     pub(super) pipes: Option<(OwnedFd, OwnedFd)>,
     /// The network namespace, if it is not the guardian's.
     pub(super) network: Option<&'a OwnedFd>,
+    /// Where it sends the listener for its calls of `sync` and `syncfs`, if it is to report them.
+    pub(super) to_guardian: Option<UnixStream>,
 }
 
 /// Where a child finds its program.
@@ -197,7 +200,7 @@ const NO_DISGUISE: &str = "the program refuses root, and neither a user namespac
 
 /// The part of the child. Returns only if a step fails.
 fn become_node(launch: Launch<'_>, guardian: Pid) -> Result<(), String> {
-    let Launch { node, command, place, pipes, network } = launch;
+    let Launch { node, command, place, pipes, network, to_guardian } = launch;
     let append = |path: &Path| {
         let file = File::options().append(true).create(true).open(path);
         file.map(OwnedFd::from).context(&format!("cannot open the log {}", path.display()))
@@ -218,6 +221,13 @@ fn become_node(launch: Launch<'_>, guardian: Pid) -> Result<(), String> {
     if let Some(network) = network {
         move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))
             .context("cannot enter the network namespace")?;
+    }
+
+    // A process can have only one filter with a listener, and some container runtimes have taken it. The node runs without one then.
+    if let Some(socket) = to_guardian
+        && let Ok(listener) = sync_calls::hold()
+    {
+        send_descriptors(&socket, &[listener])?;
     }
 
     match place {

@@ -71,6 +71,8 @@ pub struct SpawnCommand {
     /// Whether its standard input and output are pipes, whose other ends the guardian sends before its answer. Otherwise it has no
     /// input.
     pub is_piped: bool,
+    /// Whether its calls of `sync` and `syncfs` wait for a listener, which the guardian sends after the pipes.
+    pub reports_syncs: bool,
     /// The node, or the host of commands, whose network it uses and whose processes it counts among.
     pub host: Option<NodeId>,
     /// The container that it starts, or that it joins if it has a `host`. Its program is then looked up in there, and it

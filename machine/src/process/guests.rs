@@ -3,6 +3,7 @@
 //! Their mounts would keep a disk from losing power, and would go on showing a folder that was deleted. So guests are paused
 //! meanwhile, and get their mounts anew. One that keeps a file open there is restarted.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use history::NodeId;
@@ -10,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::state::NodeState;
 use super::{ProcessError, Processes, failed, unless_ended};
+use crate::disk::Disk;
 use crate::guardian::{ContainerMount, NodeSignal, SpawnCommand};
 
 /// How long a guest may go on using a folder, so that a command that is reading it can finish.
@@ -42,6 +44,15 @@ impl Processes {
             }
         }
         Ok(())
+    }
+
+    /// The disk of a node, and those of the nodes whose guest it is.
+    pub(super) fn disks_in_reach(&self, node: &NodeId, command: &SpawnCommand) -> Vec<Arc<Disk>> {
+        let owners = command.borrowed_mounts().filter_map(|mount| mount.owner.as_ref());
+        internal::lists::distinct(owners.chain([node]))
+            .into_iter()
+            .filter_map(|node| self.disk(node))
+            .collect()
     }
 
     /// Does something to the data directory of a node while no other container has a folder of it.

@@ -33,8 +33,10 @@ use tokio::sync::{OwnedMutexGuard, mpsc, watch};
 
 use crate::EventSink;
 use crate::clock::{Area, ClockFile, NodeClock, Reader};
-use crate::disk::{Disk, DiskError, Inodes, Loss, Pace, cut_files};
-use crate::guardian::{ExitStatus, Guardian, GuardianError, NodeSignal, OpenExecutable, Pipes, SpawnCommand};
+use crate::disk::{Disk, DiskError, Inodes, Loss, Pace, cut_with_sync, sync_calls};
+use crate::guardian::{
+    Descriptors, ExitStatus, Guardian, GuardianError, NodeSignal, OpenExecutable, Pipes, SpawnCommand,
+};
 use crate::procfs::{self, Identity};
 use crate::wait::Deadline;
 use state::{NodeState, State, follow};
@@ -205,7 +207,11 @@ impl Processes {
     /// # Errors
     /// When there is no disk, or it is in use, or cannot be mounted again.
     pub async fn cut_power(&self, node: &NodeId, seed: Option<u64>) -> Result<Loss, ProcessError> {
-        self.offline(node, move |inodes| cut_files(inodes, seed)).await
+        let (loss, sync) = self.offline(node, move |inodes| cut_with_sync(inodes, seed)).await?;
+        if let Some(disk) = self.disk(node).filter(|_| sync.is_some()) {
+            disk.set_undone_sync(sync);
+        }
+        Ok(loss)
     }
 
     /// Changes the data on the disk of a node that has no process, below the simulated disk; see `Disk::offline`.
@@ -317,8 +323,16 @@ impl Processes {
             disk.mount(&self.guardian).await.map_err(|error| ProcessError::Disk(node.clone(), error))?;
         }
         self.set_pace(node, Pace::Usual);
-        let (identity, pipes) =
+
+        let disks = self.disks_in_reach(node, &command);
+        command.reports_syncs = !disks.is_empty();
+        let (identity, Descriptors { pipes, sync_listener }) =
             self.guardian.spawn(node, command).await.map_err(|error| failed(node, error))?;
+        if let Some(listener) = sync_listener {
+            let watched = sync_calls::watch(listener, disks, self.run_clock);
+            watched.map_err(|error| ProcessError::Start(node.clone(), error))?;
+        }
+
         // Without a receiver the pipes are closed, and the node notices that.
         let _ = self.pipes.get().zip(pipes).map(|(receiver, pipes)| receiver.send((node.clone(), pipes)));
         // The event of the start follows the answer; callers that read the state afterwards must see it.
@@ -398,6 +412,21 @@ impl Processes {
     pub async fn ended(&self, node: &NodeId, identity: Identity) -> Result<ExitStatus, ProcessError> {
         let status = self.exit_within(EXIT_LIMIT, &|state| state.nodes.get(node)?.status_of(identity)).await;
         status.ok_or_else(|| ProcessError::Immortal(node.clone(), identity))
+    }
+
+    /// Waits for the exit after [`Self::terminate`], and kills a node that takes too long, as a service manager does.
+    /// Returns `None` after such a kill, which is recorded with the exit.
+    pub async fn stopped(
+        &self,
+        node: &NodeId,
+        identity: Identity,
+    ) -> Result<Option<ExitStatus>, ProcessError> {
+        if let Ok(status) = self.ended(node, identity).await {
+            return Ok(Some(status));
+        }
+
+        self.modify(node, |state| state.has_ignored_stop_signal = true);
+        self.end(node).await.map(|()| None)
     }
 
     /// Makes sure that a node has no process.

@@ -19,7 +19,7 @@ use super::logs::NodeLogs;
 use super::on_failure::OnFailure;
 use super::tolerated::Downgrade;
 use super::upgrade::Builds;
-use super::{ProcessError, Processes};
+use super::{EXIT_LIMIT, ProcessError, Processes};
 use crate::clock::NodeClock;
 use crate::disk::{Disk, UNSUPPORTED_CALLS, unsupported};
 use crate::guardian::{
@@ -47,6 +47,8 @@ pub(super) struct NodeState {
     pub(super) term_expected: bool,
     /// Whether shakedown itself has sent that request to the last process.
     pub(super) got_stop_signal: bool,
+    /// Whether that process has outlasted the time limit after it, and is killed.
+    pub(super) has_ignored_stop_signal: bool,
     /// Whether the run has a remark on an error status after that signal.
     pub(super) has_stop_remark: bool,
     pub(super) last_end: Option<(Identity, ExitStatus)>,
@@ -181,11 +183,13 @@ pub(super) async fn follow(
                 let mut entry =
                     RunEntry::from(RunEvent::Started { time, node: node.clone(), pid, generation });
                 entry.build = state.borrow().nodes[&node].started_build();
+                entry.undone_sync = state.borrow().nodes[&node].disk.as_deref().and_then(Disk::undone_sync);
                 sink.record_entry(entry).await;
                 modify(&node, &|state| {
                     (state.running, state.starts) = (Some(identity), generation + 1);
                     (state.paused, state.kill_expected, state.term_expected) = (false, false, false);
                     state.got_stop_signal = false;
+                    state.has_ignored_stop_signal = false;
                     if let Some(policy) = &mut state.on_failure {
                         policy.started();
                     }
@@ -247,9 +251,20 @@ async fn record_exit(
         sink.caveat(Caveat::Remark { detail });
     }
 
+    let ignored_stop_signal = state.borrow().nodes[node].has_ignored_stop_signal;
+    if ignored_stop_signal {
+        let limit_s = EXIT_LIMIT.as_secs();
+        let detail = format!(
+            "Node {node} was still running {limit_s} s after its stop signal, and was killed. Check that it handles that \
+             signal; `stop_signal` selects another one."
+        );
+        sink.caveat(Caveat::Remark { detail });
+    }
+
     let exit =
         RunEvent::Exited { time, node: node.clone(), pid: process.pid, status: status.to_string(), licensed };
     let mut entry = RunEntry::from(exit);
+    entry.ignored_stop_signal = ignored_stop_signal;
     entry.excused_by = excused_by;
     entry.is_restarted = has_completed;
     entry.failed_at = state.borrow().occasion(node, status).filter(|_| is_expected && !has_completed);

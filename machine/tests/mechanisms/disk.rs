@@ -378,3 +378,25 @@ async fn helper_mounts_where_namespaces_are_forbidden() {
     assert!(said.contains("mounted a disk by fusermount3"), "{output:?}");
     assert!(!fs::read_to_string("/proc/self/mountinfo").unwrap().contains(path.to_str().unwrap()));
 }
+
+#[tokio::test]
+async fn power_failure_is_noted_only_if_it_undoes_a_change_from_before_a_sync_of_that_disk() {
+    // `sync FILE` is an fsync, and `sync -f FILE` a `syncfs`.
+    for (steps, is_noted) in [
+        ("echo a >> wal; sync -f .", true),
+        ("echo a >> wal", false),
+        ("sync -f .; echo a >> wal", false),
+        ("echo a >> wal; sync -f /proc", false),
+        ("echo a >> wal; sync -f .; sync wal; echo b >> wal", false),
+    ] {
+        let script = format!("touch wal; sync wal .; {steps}; echo written; sleep 3600");
+        let Some(scene) = Scene::with_shell(Promises::Ordered, &script).await else { return };
+        let processes = &scene.host.processes;
+        scene.start_until("written").await;
+
+        let identity = processes.kill_powerless(&n(1)).await.unwrap();
+        within(processes.ended(&n(1), identity)).await.unwrap();
+        assert!(!processes.cut_power(&n(1), None).await.unwrap().is_none(), "{steps}");
+        assert_eq!(processes.disk(&n(1)).unwrap().undone_sync().is_some(), is_noted, "{steps}");
+    }
+}

@@ -14,7 +14,7 @@ use rustix::fs::{AtFlags, Gid, RenameFlags, Uid};
 
 use super::kills::Gaps;
 use super::names::Names;
-use super::{Change, Entry, FileId, Name, Recording};
+use super::{Change, Entry, FileId, Name, Recording, SyncCall};
 use crate::disk::filesystem::{NewEntry, Owner, Purpose};
 use crate::disk::inodes::ROOT;
 use crate::disk::{Disk, tree};
@@ -67,6 +67,7 @@ struct Log {
     first_point: usize,
     has_unknown_file: bool,
     catch_ups: Vec<(NodeId, Range<Nanos>)>,
+    sync_calls: Vec<SyncCall>,
 }
 
 /// A process with its executable. A launch script that ends with `exec` is another program than its server.
@@ -101,6 +102,7 @@ impl DiskRecorder {
             first_point: 0,
             has_unknown_file: false,
             catch_ups: Vec::new(),
+            sync_calls: Vec::new(),
         }));
 
         for (position, (_, disk)) in disks.iter().enumerate() {
@@ -195,6 +197,7 @@ impl DiskRecorder {
             end: log.clock.now(),
             bytes: log.bytes,
             catch_ups: log.catch_ups.clone(),
+            sync_calls: std::mem::take(&mut log.sync_calls),
         })
     }
 }
@@ -228,6 +231,12 @@ impl DiskLog {
             }
         }
         Ok(())
+    }
+
+    pub(in crate::disk) fn note_sync(&self, time: Nanos) {
+        let mut log = self.log.lock();
+        let point = log.entries.len();
+        log.sync_calls.push(SyncCall { disk: self.disk, point, time });
     }
 
     pub(in crate::disk) fn made(

@@ -34,7 +34,7 @@ pub use self::classes::{Class, Classes};
 pub(super) use self::log::DiskLog;
 pub use self::log::{DiskRecorder, TooLarge};
 pub use self::names::without_numbers;
-use self::replay::Replay;
+use self::replay::{Damage, Replay};
 use super::filesystem::{Attributes, NewEntry, Owner, Purpose};
 use super::{Disk, Inodes, blocking, tree};
 use crate::process::Processes;
@@ -159,6 +159,15 @@ impl Entry {
     }
 }
 
+/// A call of `sync` or `syncfs`. It changes nothing, so it is no entry.
+#[derive(Debug)]
+struct SyncCall {
+    disk: usize,
+    /// The number of changes before it.
+    point: usize,
+    time: Nanos,
+}
+
 /// What the disks hold after a crash of all nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CrashState {
@@ -194,6 +203,7 @@ pub struct Recording {
     bytes: u64,
     gaps: kills::Gaps,
     catch_ups: Vec<(NodeId, Range<Nanos>)>,
+    sync_calls: Vec<SyncCall>,
 }
 
 impl Recording {
@@ -283,9 +293,10 @@ impl Recording {
             let recording = Arc::clone(self);
             let backing = disk.backing.clone();
             let build = move || Ok((recording.build(state, position, &backing)?, tree::digests(&backing)?));
-            let ((inodes, is_disk_torn), digests) = blocking(build).await?;
+            let ((inodes, damage), digests) = blocking(build).await?;
             digests.hash(&mut hasher);
-            is_torn |= is_disk_torn;
+            is_torn |= damage.is_torn;
+            disk.set_undone_sync(damage.undone_sync);
 
             *disk.purpose.lock() = Purpose::Recovery;
             *mounted = Some(disk.begin(processes.guardian(), inodes).await.map_err(io::Error::other)?);
@@ -300,8 +311,13 @@ impl Recording {
             .try_for_each(|(node, disk)| tree::copy_with_owners(&disk.backing, &folder.join(&node.0)))
     }
 
-    /// Puts such a copy back on the disks, and mounts them.
-    pub async fn restore_copy(&self, processes: &Processes, folder: &Path) -> io::Result<()> {
+    /// Puts such a copy back on the disks, and mounts them. `undone_syncs` has what [`Disk::undone_sync`] was then.
+    pub async fn restore_copy(
+        &self,
+        processes: &Processes,
+        folder: &Path,
+        undone_syncs: &[(NodeId, Nanos)],
+    ) -> io::Result<()> {
         for (node, disk) in &self.disks {
             disk.unmount(processes.guardian(), &mut *disk.mounted.lock().await)
                 .await
@@ -309,17 +325,24 @@ impl Recording {
 
             tree::remove(&disk.backing)?;
             tree::copy_with_owners(&folder.join(&node.0), &disk.backing)?;
+            disk.set_undone_sync(undone_syncs.iter().find(|(own, _)| own == node).map(|(_, time)| *time));
             disk.provide(processes.guardian()).await.map_err(io::Error::other)?;
         }
         Ok(())
     }
 
-    /// Replaces a directory with the files of one disk. Also returns whether one of them is torn.
-    fn build(&self, state: CrashState, disk: usize, directory: &Path) -> io::Result<(Arc<Inodes>, bool)> {
+    /// Replaces a directory with the files of one disk.
+    fn build(&self, state: CrashState, disk: usize, directory: &Path) -> io::Result<(Arc<Inodes>, Damage)> {
         let mut replay = Replay::new(self, disk, directory, state.crash.is_strict())?;
+        if let Some(sync) =
+            self.sync_calls.iter().rfind(|sync| sync.disk == disk && sync.point <= state.point)
+        {
+            replay.advance_to(sync.point)?;
+            replay.note_sync(sync.time);
+        }
         replay.advance_to(state.point)?;
 
-        let is_torn = replay.crash(state)?.is_torn;
-        Ok((replay.into_inodes(state.crash)?, is_torn))
+        let damage = replay.crash(state)?;
+        Ok((replay.into_inodes(state.crash)?, damage))
     }
 }

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
 use fuser::{INodeNo, TimeOrNow};
+use history::Nanos;
 use internal::crash::Crash;
 
 use super::{Change, CrashState, Entry, FileId, Name, Recording};
@@ -39,6 +40,8 @@ pub(super) struct Damage {
     pub(super) undone: BTreeSet<u64>,
     /// Whether a file has kept only a part of its unsynced data.
     pub(super) is_torn: bool,
+    /// See [`crate::disk::Disk::undone_sync`].
+    pub(super) undone_sync: Option<Nanos>,
 }
 
 impl<'a> Replay<'a> {
@@ -84,6 +87,10 @@ impl<'a> Replay<'a> {
             }
         }
         Ok(())
+    }
+
+    pub(super) fn note_sync(&self, time: Nanos) {
+        self.filesystem.inodes.note_sync(time);
     }
 
     fn apply(&mut self, entry: &Entry) -> io::Result<()> {
@@ -182,6 +189,8 @@ impl<'a> Replay<'a> {
 
     /// The same state always gives the same files. Only its own disk is torn or reordered.
     pub(super) fn crash(&self, state: CrashState) -> io::Result<Damage> {
+        let at_risk = self.filesystem.inodes.at_risk();
+
         let mut rng = SeededRng::new(state.seed);
         let journal = self.journal();
         let lost_calls = match state.crash {
@@ -209,7 +218,10 @@ impl<'a> Replay<'a> {
             };
             self.restore_time(file)?;
         }
-        Ok(Damage { undone: undone.unwrap_or_default(), is_torn: loss.torn > 0 })
+
+        let undone = undone.unwrap_or_default();
+        let undone_sync = at_risk.and_then(|at_risk| at_risk.undone_by(&undone, !loss.is_none()));
+        Ok(Damage { undone, is_torn: loss.torn > 0, undone_sync })
     }
 
     /// The files for the next mount. What a killed process has not synced can still be lost.

@@ -209,9 +209,9 @@ fn append_can_leave_only_zeros_and_counts_as_torn() {
     let stopped = server.stop();
 
     assert_eq!(stopped.all_files(Crash::Zeros), ["log=\0", "log=a\0\0"]);
-    let (_, is_torn) =
+    let (_, damage) =
         stopped.recording.build(stopped.last(Crash::Zeros), 0, &stopped.folder.path().join("state")).unwrap();
-    assert!(is_torn);
+    assert!(damage.is_torn);
 }
 
 #[test]

@@ -55,7 +55,7 @@ pub(crate) const TERM: Description = Description {
     argument: Argument::None,
     is_fast: false,
     details: "A node that panics or gets a fatal signal meanwhile counts as crashed. A process that takes too long is \
-              killed, as by a service manager. Verified by the exit status.",
+              killed, as by a service manager; reports call that a forced stop. Verified by the exit status.",
     ..KILL
 };
 
@@ -284,19 +284,18 @@ impl End {
     async fn seen(self, cluster: &dyn Cluster, node: &NodeId, main: Identity) -> Result<String, FaultError> {
         let processes = cluster.processes();
         let pid = main.pid;
-        let is_orderly = self == Self::Orderly;
+        if self == Self::Orderly {
+            // If the response to the signal is a crash, that is recorded with the exit.
+            let status = processes.stopped(node, main).await?;
+            processes.cancel_restart(node);
+            return Ok(match status {
+                Some(status) => format!("{node} (pid {pid}) with {status}"),
+                None => format!("{node} (pid {pid}) ignored its stop signal and was killed"),
+            });
+        }
+
         match processes.ended(node, main).await {
-            Ok(ExitStatus::KILLED) if !is_orderly => Ok(format!("{node} (pid {pid}) by signal 9")),
-            // The signal was delivered. If the response is a crash, that is recorded with the exit.
-            Ok(status) if is_orderly => {
-                processes.cancel_restart(node);
-                Ok(format!("{node} (pid {pid}) with {status}"))
-            }
-            Err(ProcessError::Immortal(..)) if is_orderly => {
-                processes.kill(node).await?;
-                processes.ended(node, main).await?;
-                Ok(format!("{node} (pid {pid}) ignored SIGTERM and was killed"))
-            }
+            Ok(ExitStatus::KILLED) => Ok(format!("{node} (pid {pid}) by signal 9")),
             Ok(status) if processes.cancel_restart(node) => Ok(format!("{node} (pid {pid}) with {status}")),
             // The process exited by itself at the same time, which is recorded.
             ended => {
