@@ -152,6 +152,17 @@ pub enum Caveat {
         /// Its last error.
         error: String,
     },
+    /// An upgrade ran the new build of a role with `once = true`, such as a migration. It changes no outcome.
+    JobRan {
+        /// The name of the job.
+        node: NodeId,
+        /// The start of its first attempt.
+        began: Nanos,
+        /// The end of its last attempt.
+        ended: Nanos,
+        /// The number of lines that each of its logs had before, by the name of the file.
+        earlier_lines: Vec<(String, u64)>,
+    },
     /// A role with `once = true` failed when the upgrade from a baseline ran it again. That is a violation.
     JobFailed {
         /// The end of its last attempt.

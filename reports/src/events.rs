@@ -46,11 +46,14 @@ pub(crate) fn describe(event: &RunEvent) -> Option<String> {
     })
 }
 
-/// The description of an event about which its entry knows more: its role, or the fault that excuses it.
+/// The description of an event about which its entry knows more: its role, the fault that excuses it, or a forced stop.
 pub(crate) fn describe_entry(entry: &RunEntry) -> Option<String> {
     match (&entry.event, &entry.other_role, entry.excused_by) {
         (RunEvent::Exited { node, status, pid, .. }, _, Some(fault)) => {
             Some(format!("{node} exited, excused by fault {fault}: {status}, pid {pid}"))
+        }
+        (RunEvent::Exited { node, status, pid, .. }, ..) if entry.ignored_stop_signal => {
+            Some(format!("{node} ignored its stop signal, and was killed: {status}, pid {pid}"))
         }
         (event, Some(role), _) => Some(format!("{role}: {}", describe(event)?)),
         _ => None,

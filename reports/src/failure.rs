@@ -1,11 +1,13 @@
 //! Builds the [record of each failure](formats::failure), and renders it as text.
 //!
 //! A record is built once, where a run is read, unless `verdict.json` has it. `run` and `crash_test` put it together: `outage` and
-//! `examined` find the last success, `cause` chooses the faults, `proof` the operations, and `log` the lines of the server.
+//! `examined` find the last success, `cause` chooses the faults, `fault_parts` their migrations and forced stops, `proof` the operations,
+//! and `log` the lines of the server.
 
 mod cause;
 mod crash_test;
 mod examined;
+mod fault_parts;
 mod log;
 pub(crate) mod markdown;
 mod outage;

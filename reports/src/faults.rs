@@ -17,6 +17,10 @@ use crate::text::{joined, prefixed};
 
 /// The fault that holds the requests of all clients.
 pub(crate) const IDLE: &str = "idle";
+/// The fault that restarts nodes with another build.
+const UPGRADE: &str = "upgrade";
+/// The fault that stops nodes in order.
+const TERM: &str = "term";
 /// The first words of the steps of scenarios that change neither nodes nor links.
 const OBSERVING_STEPS: [&str; 9] =
     ["ask", "change", "only", "others", "pick", "read", "sleep", "wait", "write"];
@@ -200,9 +204,7 @@ impl Fault {
             return format!("scenario `{}`", fault_name(&self.kind));
         }
 
-        // The event that a fault has waited for does not change what it is.
-        let kind = without_aim(&self.kind);
-        let kind = kind.split('@').next().unwrap_or_default();
+        let kind = &*self.plain_kind();
         if kind == IDLE {
             return "pause of all clients".to_owned();
         }
@@ -213,6 +215,19 @@ impl Fault {
             Some(shape) => format!("{name} {shape}"),
             None => format!("{name}{}", prefixed(" of ", &self.node_list())),
         }
+    }
+
+    /// The kind without its aim, and without the event that it has waited for.
+    fn plain_kind(&self) -> String {
+        without_aim(&self.kind).split('@').next().unwrap_or_default().to_owned()
+    }
+
+    pub(crate) fn is_upgrade(&self) -> bool {
+        self.plain_kind() == UPGRADE
+    }
+
+    pub(crate) fn is_active_at(&self, time: Nanos) -> bool {
+        self.window.is_some_and(|(from, to)| (from..=to).contains(&time))
     }
 
     pub(crate) fn is_scenario(&self) -> bool {
@@ -322,7 +337,22 @@ pub(crate) fn collect(entries: &[RunEntry], declared: &DeclaredFaults, end: Nano
         fault.window = from.map(|from| (from, fault.healed.unwrap_or(end).max(from)));
         fault.style = kinds.binary_search(&fault.kind).unwrap_or_default() % FAULTS.len();
     }
+
+    for (time, node) in forced_stops(entries) {
+        let active = faults.iter_mut().filter(|fault| fault.is_active_at(time) && fault.nodes.contains(node));
+        for stop in active.filter(|fault| fault.plain_kind() == TERM) {
+            stop.properties.phrase = Some("forced stop".to_owned());
+        }
+    }
     faults
+}
+
+/// The kills of nodes that had ignored their stop signal.
+pub(crate) fn forced_stops(entries: &[RunEntry]) -> impl Iterator<Item = (Nanos, &NodeId)> {
+    entries.iter().filter_map(|entry| match &entry.event {
+        RunEvent::Exited { time, node, .. } if entry.ignored_stop_signal => Some((*time, node)),
+        _ => None,
+    })
 }
 
 /// Sets [`Fault::hit`] by the leader that was detected last before each injection.
@@ -429,6 +459,22 @@ mod tests {
         let fault = fault(&[(FaultPhase::Injected, "pid 7"), (FaultPhase::Verified, "pid 7")]);
         assert_eq!(fault.window, Some((Nanos(5), Nanos(9))));
         assert_eq!(fault.label(), "kill n2");
+    }
+
+    #[test]
+    fn stop_that_ends_with_a_kill_is_no_clean_shutdown() {
+        let words = |ignored_stop_signal: bool| {
+            let entries = serde_json::json!([
+                {"event": "fault", "time": 5, "fault": 0, "kind": "term", "phase": "injected", "nodes": ["n2"], "detail": ""},
+                {"event": "exited", "time": 6, "node": "n2", "pid": 7, "status": "signal 15", "licensed": true,
+                 "ignored_stop_signal": ignored_stop_signal},
+            ]);
+            let entries: Vec<RunEntry> = serde_json::from_value(entries).unwrap();
+            collect(&entries, &DeclaredFaults::default(), Nanos(9))[0].in_words()
+        };
+
+        assert_eq!(words(false), "clean shutdown of n2");
+        assert_eq!(words(true), "forced stop of n2");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use history::{Nanos, NodeId, Outcome, RunEvent, RunPaths};
 use serde::{Deserialize, Serialize};
 
 use crate::events::leaders;
-use crate::faults::{Fault, Role};
+use crate::faults::{Fault, Role, forced_stops};
 use crate::latency::impact::{Impact, KindRow};
 use crate::latency::outages::Outage;
 use crate::latency::{Request, ResponseTime, Series, Window, outages, waiting};
@@ -67,6 +67,8 @@ pub(crate) struct Metrics {
     /// Only for nodes that exchange messages over a router.
     #[serde(rename = "messages", skip_serializing_if = "Option::is_none")]
     pub(crate) traffic: Option<Traffic>,
+    /// How often a node was killed because it had ignored its stop signal.
+    forced_stops: u64,
     stalls: u64,
     stalled_ms: f64,
 }
@@ -292,6 +294,7 @@ impl Metrics {
             situations: situations::results(run),
             leader_changes: leader_changes(&run.events),
             traffic: Traffic::measure(run),
+            forced_stops: forced_stops(&run.entries).count() as u64,
             stalls: stalls.len() as u64,
             stalled_ms: ms(checker::events::stalled(&stalls, Nanos(0), run.end)),
         }

@@ -156,6 +156,7 @@ fn failed_migration_is_a_violation_that_quotes_its_last_line() {
         let verdict = dir.judged(RunOutcome::Violation, &line);
         assert_eq!(Vec::from_iter(verdict.anomalies.iter().map(|one| &*one.kind)), ["migration-failed"]);
         assert_has(&verdict.reason, &["migrate1", "column owner has nulls"]);
+        assert_has(&dir.read("store/latest/run.json"), &["job-ran", "earlier_lines"]);
     }
 }
 

@@ -524,6 +524,9 @@ pub struct Figures {
     /// The median time from the end of a fault until both were served, also of faults after which they never were.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub served_after_heal_ms: Option<f64>,
+    /// How often a node was killed because it had ignored its stop signal. Of a crash test, those of its first recording.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub forced_stops: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sweep: Option<SweepFigures>,
     /// By the name of the function. Only a run for speed has them.

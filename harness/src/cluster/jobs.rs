@@ -100,7 +100,13 @@ impl RunCluster {
         };
         let [stdout, stderr] = logs.each_ref().map(|log| (log, length(log)));
 
-        let Some(JobFailure { how, .. }) = self.complete(job, command).await? else { return Ok(None) };
+        let began = self.sink.now();
+        let failure = self.complete(job, command).await?;
+        let earlier_lines =
+            [stdout, stderr].map(|(log, lines)| (files::name(log).to_owned(), lines as u64)).into();
+        self.sink.caveat(Caveat::JobRan { node: id.clone(), began, ended: self.sink.now(), earlier_lines });
+
+        let Some(JobFailure { how, .. }) = failure else { return Ok(None) };
 
         // Programs flush their standard output at the exit, so the order of the two logs says nothing.
         let quote = |(log, earlier): (&PathBuf, usize)| {

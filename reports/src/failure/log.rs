@@ -8,6 +8,7 @@ use formats::failure::{Failure, LogLine, MAX_LOG_LINES};
 use history::{Nanos, NodeId, Operation, RunPaths};
 use internal::lists::Order;
 
+use super::fault_parts::Migration;
 use crate::commands::Execution;
 use crate::evidence::RADIUS;
 use crate::load::Run;
@@ -21,6 +22,8 @@ pub(super) const SERVER_LINES: usize = 12;
 pub(super) const LINE_CHARACTERS: usize = 240;
 /// How many lines with the same message are chosen, so that a line for each request does not displace all others.
 const MAX_ALIKE: usize = 2;
+/// How many of the last lines of a migration come before all others.
+const MIGRATION_LINES: usize = 4;
 /// How many lines of one log are candidates for one record.
 const MAX_CANDIDATES: usize = 500;
 /// A line about the failure can be recorded so long after it.
@@ -33,6 +36,8 @@ type Rank = (bool, Concern, Nanos, Reverse<usize>);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Concern {
+    /// Output of a migration that the record names.
+    Migration,
     /// A warning or an error of the node of the failure, within the proof.
     OwnAlarm,
     Alarm,
@@ -56,12 +61,31 @@ pub(super) fn add_lines(dir: &RunPaths, run: &Run, failures: &mut [Failure]) {
 
     let mut candidates = Vec::from_iter(failures.iter().map(|_| Vec::new()));
     for file in &run.sources.logs {
+        let name = file.name(dir);
+        let of_file = |failure: &&mut Failure| {
+            Migration::of(&run.caveats, failure).into_iter().find(|migration| *migration.node == file.node)
+        };
+        let migrations = Vec::from_iter(failures.iter().map(of_file));
+
         let mut best = vec![BTreeMap::new(); failures.len()];
         for line in Reader::open(run.log_context(), file).take_while(|line| line.time <= last + DELAY) {
-            for ((failure, moments), best) in failures.iter().zip(&moments).zip(&mut best) {
-                let Some(rank) = rank(failure, moments, &file.node, &line) else { continue };
-                best.insert(rank, (line.time, line.is_estimated, joined(&[&line.level, &line.text], " ")));
-                if best.len() > MAX_CANDIDATES {
+            for (position, best) in best.iter_mut().enumerate() {
+                let (rank, time, limit) = match migrations[position] {
+                    Some(migration) => {
+                        let rank = (false, Concern::Migration, Nanos(0), Reverse(line.number));
+                        let rank = migration.wrote(&name, line.number).then_some(rank);
+                        (rank, line.time.max(migration.began).min(migration.ended), MIGRATION_LINES)
+                    }
+                    None => (
+                        rank(failures[position], &moments[position], &file.node, &line),
+                        line.time,
+                        MAX_CANDIDATES,
+                    ),
+                };
+                let Some(rank) = rank else { continue };
+
+                best.insert(rank, (time, line.is_estimated, joined(&[&line.level, &line.text], " ")));
+                if best.len() > limit {
                     best.pop_last();
                 }
             }
@@ -69,7 +93,7 @@ pub(super) fn add_lines(dir: &RunPaths, run: &Run, failures: &mut [Failure]) {
 
         for (best, candidates) in best.into_iter().zip(&mut candidates) {
             for (rank @ (.., Reverse(number)), (time, is_estimated, text)) in best {
-                let place = format!("{}:{number}", file.name(dir));
+                let place = format!("{name}:{number}");
                 let line = LogLine {
                     source: file.node.0.clone(),
                     place,

@@ -9,13 +9,14 @@ use formats::campaign::ProofFact;
 use formats::failure::{Commands, Event, Failure, Period};
 use formats::text::fault_name;
 use history::{Nanos, Operation, RunPaths};
-use internal::lists::distinct;
+use internal::lists::{Order, distinct};
 
 use super::cause::{self, Circumstances};
+use super::fault_parts::{self, Migration};
 use super::{NAME_CHARACTERS, examined, log, outage, proof};
 use crate::builds::Builds;
 use crate::evidence::Evidence;
-use crate::faults::active;
+use crate::faults::{Fault, active};
 use crate::load::Run;
 use crate::proof::MAX_ANOMALIES;
 use crate::text::{prefixed, shortened};
@@ -190,7 +191,7 @@ fn place(failure: &mut Failure, run: &Run, evidence: &Evidence<'_>, Seen { sight
 
     // The history does not have the requests of an examination, which may have succeeded later.
     let outage = outage::of(evidence, &sighting, &run.history.operations, &run.events);
-    let circumstances = match outage.filter(|outage| passed <= Some(outage.last_success)) {
+    let mut circumstances = match outage.filter(|outage| passed <= Some(outage.last_success)) {
         Some(outage) => {
             period = Period { began: outage.last_success, lasts: true, ..period };
             if outage.last_success != sighting.from {
@@ -208,6 +209,20 @@ fn place(failure: &mut Failure, run: &Run, evidence: &Evidence<'_>, Seen { sight
             .unwrap_or_else(|| without_faults(run)),
     };
 
+    // A final check examines what the whole load has left.
+    let is_final_check = evidence.failing.is_some_and(|failing| commands::is_final_check(&failing.f));
+    let since = if is_final_check { Nanos(0) } else { period.began };
+
+    // The lines of the server are chosen around the first fault. That of an outage is the one at its beginning.
+    let has_migration = |fault: &Fault| {
+        let mut migrations = Migration::all(&run.caveats);
+        fault.is_upgrade()
+            && migrations.any(|one| one.overlaps(since, period.seen) && fault.is_active_at(one.began))
+    };
+    if !period.lasts {
+        circumstances.faults.order_by_key(|fault| !has_migration(fault));
+    }
+
     failure.headline += &circumstances.words;
     failure.faults = circumstances.named(period.seen);
     failure.events.extend(circumstances.held_operations(&run.events));
@@ -223,6 +238,7 @@ fn place(failure: &mut Failure, run: &Run, evidence: &Evidence<'_>, Seen { sight
     failure.log = evidence.failing.map(log::of_command).unwrap_or_default();
     failure.period = Some(period);
     failure.node = sighting.node;
+    fault_parts::add(failure, &run.caveats, &run.entries, since);
 }
 
 fn last_success(time: Nanos) -> Event {
