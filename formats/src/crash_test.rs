@@ -5,7 +5,7 @@ mod damage;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use checker::incident::{self, Doubt, Excuse, Incident};
+use checker::incident::{Doubt, Excuse, Incident, Standing};
 use checker::symptom::Symptom;
 use checker::{Anomaly, Counts};
 use history::{Nanos, NodeId, RunPaths};
@@ -56,6 +56,9 @@ pub struct Sweep {
     pub steps: Vec<Step>,
     /// The operations of the clients in that recording.
     pub operations: Counts,
+    /// How often a node of that recording was killed because it had ignored its stop signal. `None` without a recording.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forced_stops: Option<u64>,
     /// One row for each kind of crash that the recordings have states for, the weakest first.
     pub crashes: Vec<CrashTally>,
     /// How many of the tried states are from before the first acknowledged write.
@@ -77,7 +80,7 @@ pub struct Sweep {
 }
 
 impl Sweep {
-    pub const SCHEMA: u32 = 2;
+    pub const SCHEMA: u32 = 3;
 
     pub fn path(run: &RunPaths) -> PathBuf {
         run.dir.join("crashes.json")
@@ -170,7 +173,7 @@ impl Sweep {
             strict_findings: self
                 .findings
                 .iter()
-                .filter(|finding| finding.standing == Standing::StrictDisk)
+                .filter(|finding| finding.standing == Standing::Excused(Excuse::StrictDisk))
                 .count(),
             verdict_ms: self.verdict_ms(),
         }
@@ -218,29 +221,25 @@ pub struct CrashTally {
     pub failed: u64,
 }
 
-/// How a finding stores its [`incident::Standing`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+/// How nodes have ended after their stop signal, the most orderly first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Standing {
-    Violation,
-    /// A doubt, such as an exit without a panic or a signal that did not happen again. The outcome is at best `unknown`.
-    Unconfirmed,
-    /// Only a strict disk leaves the state, and an exploration has tried it without `--disk strict`.
-    StrictDisk,
-    /// The crash came before the first acknowledged write, and `--first-start` was not given.
-    FirstStart,
-    /// A refusal to start after a torn write, which the description allows.
-    Allowed,
+pub enum Stop {
+    #[default]
+    Orderly,
+    /// The signal itself has ended one. Some servers raise it again after an orderly stop.
+    DiedOfSignal,
+    /// One has outlasted the time limit, and was killed.
+    Forced,
 }
 
-impl From<incident::Standing> for Standing {
-    fn from(standing: incident::Standing) -> Self {
-        match standing {
-            incident::Standing::Violation => Self::Violation,
-            incident::Standing::Doubt(_) => Self::Unconfirmed,
-            incident::Standing::Excused(Excuse::StrictDisk) => Self::StrictDisk,
-            incident::Standing::Excused(Excuse::FirstStart) => Self::FirstStart,
-            incident::Standing::Excused(_) => Self::Allowed,
+impl Stop {
+    /// What follows "after".
+    pub fn description(self) -> &'static str {
+        match self {
+            Self::Orderly => "an orderly stop",
+            Self::DiedOfSignal => "the server died of its stop signal",
+            Self::Forced => "the server ignored its stop signal and was killed",
         }
     }
 }
@@ -251,6 +250,7 @@ pub struct CrashFinding {
     /// Its folder in the run directory, such as `findings/F1`. That has `start.sh`, `history.jsonl`, and for each
     /// node `nodes/NODE/data` and its logs.
     pub directory: String,
+    #[serde(flatten)]
     pub standing: Standing,
     /// Its operations are those of the history in the folder. Beside the kinds of the checkers there are `crash`,
     /// `torn-write-refusal`, `not-recovered`, `forbidden-log` and `replicas-diverged`.
@@ -282,49 +282,28 @@ pub struct CrashFinding {
     /// A file outside `{data}` and `{state}` that a repeated set-up had changed, if the failure is a doubt because of that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_by_set_up: Option<String>,
-    /// Whether it follows the stop at the end of the recording, and a server died of the signal for that stop.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_died_of_stop_signal: bool,
-    /// Whether it is only a doubt because other processes held the CPUs while it was awaited.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub was_starved: bool,
+    /// Set if the failure needs no crash state, because it follows a stop in the recording.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stop: Option<Stop>,
 }
 
 impl CrashFinding {
     /// Its time is that of the cut, on the clock of its recording.
     pub fn incident(&self) -> Incident {
-        let Self { anomaly, directory, .. } = self;
-        let standing = match self.standing {
-            Standing::Violation => incident::Standing::Violation,
-            Standing::Unconfirmed if self.changed_by_set_up.is_some() => {
-                incident::Standing::Doubt(Doubt::Untested)
-            }
-            Standing::Unconfirmed if self.was_starved => incident::Standing::Doubt(Doubt::Starved),
-            Standing::Unconfirmed if self.is_untried || self.was_repeated => {
-                incident::Standing::Doubt(Doubt::Unconfirmed)
-            }
-            Standing::Unconfirmed => incident::Standing::Doubt(Doubt::NotRepeated),
-            Standing::StrictDisk => incident::Standing::Excused(Excuse::StrictDisk),
-            Standing::FirstStart => incident::Standing::Excused(Excuse::FirstStart),
-            Standing::Allowed => incident::Standing::Excused(Excuse::TornWrite),
-        };
-        let end = match self.standing {
-            Standing::Unconfirmed
-                if self.changed_by_set_up.is_some() || self.was_starved || self.was_repeated =>
-            {
-                format!(" See {directory}.")
-            }
-            Standing::Unconfirmed if self.is_untried => {
+        let Self { anomaly, directory, standing, .. } = self;
+        let end = match standing {
+            Standing::Doubt(Doubt::Unconfirmed) if self.is_untried => {
                 format!(" That was not tried again; see {directory}.")
             }
-            Standing::Unconfirmed => format!(" That did not happen again; see {directory}."),
-            _ => String::new(),
+            Standing::Doubt(Doubt::NotRepeated) => format!(" That did not happen again; see {directory}."),
+            Standing::Doubt(_) => format!(" See {directory}."),
+            Standing::Violation | Standing::Excused(_) => String::new(),
         };
 
         let name = self.name.clone();
         let explanation = format!("{} {}{end}", anomaly.explanation, self.circumstances_and_damage());
         let symptom = Symptom { name, ..Symptom::of(anomaly) };
-        let incident = Incident::new(symptom, standing, explanation);
+        let incident = Incident::new(symptom, *standing, explanation);
         let incident = Incident { count: self.states.max(1), ..incident.on(self.node.as_ref()) };
         self.cut.iter().fold(incident, |incident, cut| incident.at(cut.time))
     }

@@ -142,7 +142,12 @@ impl Target for Etcd {
     fn crash_policy(&self, version: &str) -> CrashPolicy {
         let numbers: Vec<u32> = version.split(['.', '-']).map_while(|number| number.parse().ok()).collect();
         let kept = if numbers[..] >= [3, 5, 14][..] { KEPT_ENTRIES } else { DEFAULT_KEPT_ENTRIES };
-        CrashPolicy { snapshot_lag: Some(kept + SNAPSHOT_ENTRIES), ..CrashPolicy::default() }
+        CrashPolicy {
+            snapshot_lag: Some(kept + SNAPSHOT_ENTRIES),
+            // A log without the members never elects a leader: https://github.com/etcd-io/etcd/issues/12578
+            has_fragile_first_start: true,
+            ..CrashPolicy::default()
+        }
     }
 
     fn promise(&self, _isolation: Option<IsolationLevel>) -> Option<Promise> {

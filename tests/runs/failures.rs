@@ -105,6 +105,7 @@ impl Files {
         let findings = self.crashes.as_mut().unwrap()["findings"].as_array_mut().unwrap();
         findings.push(json!({
             "directory": format!("findings/F{}", findings.len() + 1), "standing": standing, "panic": panic,
+            "because": (standing != "violation").then_some("first-start"),
             "anomaly": {"id": "", "kind": "crash", "title": "crash", "explanation": format!("It says {panic}."), "operations": []},
             "circumstances": "", "states": 1, "was_repeated": false, "has_failing_data": true,
         }));
@@ -120,7 +121,7 @@ impl Files {
 
         for text in texts {
             match (beside == Beside::ManyExcused, self.crashes.is_some()) {
-                (true, true) => self.add_finding("first-start", &text),
+                (true, true) => self.add_finding("excused", &text),
                 (false, true) => self.add_finding("violation", &text),
                 (true, false) => push(
                     &mut self.run["caveats"],
@@ -315,7 +316,7 @@ mod long {
         dir.judged(Valid, CRASHES);
         assert!(dir.read("starts").len() > 12);
 
-        let findings = ["violation", "unconfirmed"].map(Source::State);
+        let findings = ["violation", "doubt"].map(Source::State);
         assert_keeps_failures(
             &dir,
             &[&findings[..], &[Source::UnlistedState, Source::UndecidedState]].concat(),

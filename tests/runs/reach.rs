@@ -84,7 +84,13 @@ fn server_with_attributes_and_more_files_than_descriptors_is_valid() {
 fn calls_that_the_simulated_disk_lacks_are_named() {
     if has(DISKS) {
         assert_has(&reason(5, "tmpfile", "--faults power --extend 0"), &["simulated disk", "O_TMPFILE"]);
-        assert_has(&reason(1, "syncfs", "--faults power@acked"), &["`wal.log`", "got no fsync", "`syncfs`"]);
+    }
+}
+
+#[test]
+fn loss_after_syncfs_is_a_doubt() {
+    if has(DISKS) {
+        assert_has(&reason(3, "syncfs", "--faults power@acked"), &["`syncfs`", "lost"]);
     }
 }
 
@@ -128,12 +134,12 @@ mod long {
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
-    fn rename_without_an_fsync_of_its_directory_is_lost_and_the_limit_is_named() {
+    fn rename_without_an_fsync_of_its_directory_is_lost_and_named() {
         if !has(DISKS) {
             return;
         }
         let lost = reason(1, "renames", "--faults power@acked --extend 60s");
-        assert_has(&lost, &["undid changes of `wal.log`", "`syncfs`"]);
+        assert_has(&lost, &["undid changes of `wal.log`", "got no fsync"]);
 
         let dir = server("renames");
         let output =

@@ -5,7 +5,8 @@ use std::fs;
 use std::process::Command;
 
 use checker::RunOutcome;
-use formats::crash_test::{CrashFinding, Cut, Standing, Sweep};
+use checker::incident::{Doubt, Excuse, Standing};
+use formats::crash_test::{CrashFinding, Cut, Stop, Sweep};
 use internal::crash::{Call, Crash, Survival};
 
 use crate::common::{Folder, assert_has, ended, has};
@@ -205,8 +206,8 @@ fn init_that_refuses_and_empties_its_key_accuses_no_server() {
     let Some(journal) = Journal::new("", &[variables, init]) else { return };
     journal.build("server", r#"[ ! -s "$2/key" ] || cmp -s "$2/key" "$KEY" || exit 7"#, "");
 
-    let sweep = journal.sweep(0, FEW_STATES);
-    assert_eq!(sweep.findings[0].standing, Standing::FirstStart);
+    let sweep = journal.sweep(3, FEW_STATES);
+    assert_eq!(sweep.findings[0].standing, Standing::Doubt(Doubt::FirstStart));
     assert_has(&sweep.remarks.concat(), &["`{state}/key`"]);
 }
 
@@ -263,6 +264,25 @@ fn loss_after_an_orderly_stop_is_not_attributed_to_a_crash() {
     let finding = journal.violation("");
     assert_eq!(finding.cut, None);
     assert_has(&finding.circumstances, &["after an orderly stop"]);
+}
+
+#[test]
+fn failure_of_the_orderly_restart_is_not_replaced_by_one_after_a_crash() {
+    let Some(journal) = Journal::new("", &[]) else { return };
+    journal.build("server", r#"[ ! -s "$2/journal" ] || { echo cannot load the journal; exit 7; }"#, "");
+
+    let finding = journal.sweep(1, FEW_STATES).findings.remove(0);
+    assert_eq!((finding.stop, finding.cut), (Some(Stop::Orderly), None));
+    assert!(finding.states > 1, "no crash state has failed like it");
+}
+
+#[test]
+fn loss_after_syncfs_is_a_doubt_for_an_ordinary_user() {
+    let Some(journal) = Journal::with_rights(Rights::User, "syncfs", &[POWER]) else { return };
+    let findings = journal.sweep(3, FEW_STATES).findings;
+
+    assert!(!findings.is_empty());
+    assert!(findings.iter().all(|one| one.standing == Standing::Doubt(Doubt::UnseenSync)), "{findings:?}");
 }
 
 #[test]
@@ -444,15 +464,16 @@ mod long {
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
-    fn failure_of_the_first_start_is_a_violation_only_on_request() {
+    fn failure_of_the_first_start_is_a_doubt_unless_the_option_decides() {
         let Some(journal) = Journal::new("fragile-format", &[]) else { return };
-        let sweep = journal.sweep(0, FEW_STATES);
-        assert_eq!(
-            Vec::from_iter(sweep.findings.iter().map(|finding| finding.standing)),
-            [Standing::FirstStart]
-        );
-        assert_has(&journal.0.dir.verdict().reason, &["--first-start"]);
+        let standings =
+            |code| Vec::from_iter(journal.sweep(code, FEW_STATES).findings.iter().map(|one| one.standing));
 
+        assert_eq!(standings(3), [Standing::Doubt(Doubt::FirstStart)]);
+        assert_has(&journal.0.dir.verdict().reason, &["--first-start=false"]);
+
+        journal.describe(&["crashes.options = ['--first-start=false']"]);
+        assert_eq!(standings(0), [Standing::Excused(Excuse::FirstStart)]);
         assert_has(&journal.violation("--first-start").anomaly.explanation, &["unknown format"]);
     }
 
@@ -477,7 +498,7 @@ mod long {
 
         journal.describe(&[POWER, "crashes.allow_torn_write_refusal = true"]);
         let finding = journal.sweep(0, FEW_STATES).findings.remove(0);
-        assert_eq!(finding.standing, Standing::Allowed);
+        assert_eq!(finding.standing, Standing::Excused(Excuse::TornWrite));
 
         let last_written = journal.kept_journal(&finding).iter().rposition(|byte| *byte != 0).unwrap();
         assert_eq!((last_written + 1) % SECTOR_BYTES, 0);
@@ -551,7 +572,8 @@ mod long {
 
         let findings = journal.sweep(0, explored).findings;
         assert!(
-            !findings.is_empty() && findings.iter().all(|finding| finding.standing == Standing::StrictDisk)
+            !findings.is_empty()
+                && findings.iter().all(|finding| finding.standing == Standing::Excused(Excuse::StrictDisk))
         );
         assert_has(&journal.0.dir.read("store/latest/report.html"), &["need a disk less orderly than ext4"]);
         journal.sweep(1, &format!("{explored} --disk strict --fail-fast"));

@@ -6,6 +6,7 @@ Without switches it survives every crash. A sweep starts it hundreds of times, s
 load quickly.
 """
 
+import ctypes
 import fcntl
 import mmap
 import os
@@ -34,6 +35,7 @@ HABITS = {
     "identity": "refuses to start if its path, its address or the metadata of its files have changed",
     "formatted": "refuses to start without the file `format`, which it does not write itself",
     "table": "hides its data until `/create` was requested",
+    "syncfs": "saves its journal with `syncfs`",
     "mapped": "writes its journal through a shared mapping",
     "mapped-counter": "counts writes in a mapped file that it never reads",
     "counter-beside": "counts writes in its working directory",
@@ -245,8 +247,11 @@ class Store:
 
     def commit(self) -> None:
         self.append()
-        # An `fsync` would save the name of the journal too.
-        os.fdatasync(self.journal)
+        if "syncfs" in self.switches:
+            ctypes.CDLL(None).syncfs(self.journal)
+        else:
+            # An `fsync` would save the name of the journal too.
+            os.fdatasync(self.journal)
         self.is_late = False
 
     def count_write(self) -> None:

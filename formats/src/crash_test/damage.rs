@@ -4,7 +4,7 @@
 //! it needs, so a file is pointed out only if an error message names it.
 
 use history::NodeId;
-use internal::crash::{Call, Crash, FileOperation, Survival, UNSEEN_SYNCS};
+use internal::crash::{Call, Crash, FileOperation, Survival};
 use internal::text::count;
 use serde::{Deserialize, Serialize};
 
@@ -89,8 +89,7 @@ impl Cut {
 
         let is_missing = !suspects.is_empty() && suspects.iter().all(|file| file.is_never_synced);
         let files = self.listed(suspects, false);
-        is_missing
-            .then(|| format!("The lost changes of {files} got no fsync during the load. {UNSEEN_SYNCS}"))
+        is_missing.then(|| format!("The lost changes of {files} got no fsync during the load."))
     }
 
     /// `` `wal` (kept only a part of a write), `meta` (lost written data) and 3 more files ``.

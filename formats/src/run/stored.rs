@@ -59,11 +59,14 @@ pub fn open_verdict(verdict: Verdict) -> StoredVerdict {
 /// `crashes.json`.
 pub fn read_sweep(run: &RunPaths) -> Result<Sweep, ReadError> {
     let path = Sweep::path(run);
-    let file = numbered(&path, Sweep::SCHEMA)?;
+    let mut file = numbered(&path, Sweep::SCHEMA)?;
+    if file["schema"] != Sweep::SCHEMA {
+        sweep::convert_findings(&mut file);
+    }
     if file["schema"] == 1 {
         return Ok(sweep::converted(typed(&path, file.clone())?, &file));
     }
-    typed(&path, file)
+    Ok(Sweep { schema: Sweep::SCHEMA, ..typed(&path, file)? })
 }
 
 /// A file of a run that has had only the `present` format.

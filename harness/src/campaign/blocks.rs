@@ -251,6 +251,7 @@ impl Block {
         for (name, value) in &self.options {
             for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
                 typed.push(match value {
+                    Value::Boolean(false) if name == "first-start" => format!("--{name}=false"),
                     Value::Boolean(false) => continue,
                     Value::Boolean(true) => format!("--{name}"),
                     Value::String(text) => format!("--{name}={text}"),

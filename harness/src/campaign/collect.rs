@@ -370,6 +370,7 @@ fn figures(verdict: &Verdict, metrics: &Value, sweep: Option<&Sweep>) -> Figures
         unserved_share: metrics["response_time"]["unserved_share_outside_faults"].as_f64(),
         unserved_ms: availability["longest_unserved_ms"].as_f64(),
         served_after_heal_ms: availability["served_after_heal_ms"].as_f64(),
+        forced_stops: metrics["forced_stops"].as_u64().or_else(|| sweep?.forced_stops),
         sweep: sweep.map(Sweep::figures),
         functions: serde_json::from_value(metrics["functions"].clone()).unwrap_or_default(),
     }

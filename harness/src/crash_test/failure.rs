@@ -11,6 +11,7 @@ use internal::text::shortened;
 use machine::disk::recording::without_numbers;
 
 use crate::judge::crash_state::{Circumstances, Proof};
+use crate::judge::crash_test::only_reports;
 
 const REFUSAL_KIND: &str = "torn-write-refusal";
 const ERROR_CHARS: usize = 300;
@@ -159,6 +160,11 @@ impl Failure {
     pub(super) fn incident(&self, standing: Standing) -> Incident {
         let symptom = Symptom { name: self.name.clone(), ..Symptom::of(&self.anomaly) };
         Incident::new(symptom, standing, self.anomaly.explanation.clone()).on(self.node.as_ref())
+    }
+
+    /// Whether a node did not start or serve.
+    pub(super) fn is_outage(&self) -> bool {
+        !self.proof.is_about_data() && !only_reports(&self.anomaly.kind)
     }
 
     /// The last words of a process, and the last error of a client, can be others each time.

@@ -5,8 +5,8 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use checker::incident::{Doubt, Standing};
-use formats::crash_test::{CrashFinding, Cut, Program};
+use checker::incident::Standing;
+use formats::crash_test::{CrashFinding, Cut, Program, Stop};
 use history::{Event, HistoryWriter, NodeId, RunPaths};
 use internal::crash::{FileOperation, Survival};
 use machine::disk::tree;
@@ -30,6 +30,14 @@ pub(super) enum Retry {
     Failed,
     /// A recording cannot be repeated.
     Impossible,
+}
+
+/// Where a failure was seen.
+#[derive(Clone, Copy)]
+pub(super) enum Origin<'a> {
+    /// With the stop of its orderly restart, if the failure follows that.
+    Recording(Option<Stop>),
+    Trial(&'a Recorded, Case),
 }
 
 impl Job<'_> {
@@ -112,11 +120,11 @@ impl Job<'_> {
         write().with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// Completes what [`Self::copy_nodes`] has begun. Without a case, the recording itself has failed.
+    /// Completes what [`Self::copy_nodes`] has begun.
     pub(super) fn keep_finding(
         &self,
         key: &Key,
-        case: Option<(&Recorded, Case)>,
+        origin: Origin<'_>,
         evidence: &Evidence,
         failure: &Failure,
         retry: Retry,
@@ -129,7 +137,7 @@ impl Job<'_> {
         self.write_history(&draft.history_plain(), &evidence.history)?;
         evidence.logs.iter().try_for_each(|(path, text)| files::write(&draft.dir.join(path), text))?;
 
-        let finding = self.finding(case, evidence, failure, retry)?;
+        let finding = self.finding(origin, evidence, failure, retry)?;
         self.write_start_script(&first_nodes, finding.program.as_ref())?;
         let name = finding.anomaly.name().to_owned();
         let is_violation =
@@ -173,23 +181,27 @@ impl Job<'_> {
 
     fn finding(
         &self,
-        case: Option<(&Recorded, Case)>,
+        origin: Origin<'_>,
         evidence: &Evidence,
         failure: &Failure,
         retry: Retry,
     ) -> anyhow::Result<CrashFinding> {
         let Evidence { circumstances, second_start, .. } = evidence;
 
+        let (case, stop) = match origin {
+            Origin::Recording(stop) => (None, stop),
+            Origin::Trial(recorded, case) => {
+                let is_after_stop = case.is_control && !circumstances.may_have_other_state;
+                (Some((recorded, case)), is_after_stop.then_some(recorded.stop))
+            }
+        };
+
         let crashed = case.filter(|(_, case)| !case.is_control);
         let cut =
             crashed.map(|(recorded, case)| self.cut(recorded, case.state, evidence, failure)).transpose()?;
         let second_crash = case.filter(|_| second_start.is_some()).map(|(_, case)| case.second_crash);
 
-        let is_after_stop = cut.is_none() && !circumstances.may_have_other_state;
-        let has_died_of_stop_signal =
-            is_after_stop && case.is_some_and(|(recorded, _)| recorded.has_died_of_stop_signal);
-
-        let first = match (&cut, case) {
+        let first = match (&cut, stop) {
             (Some(cut), _) => {
                 format!(
                     "after {}{} (step of the recording: {})",
@@ -198,13 +210,11 @@ impl Job<'_> {
                     cut.step
                 )
             }
-            (None, Some(_)) if circumstances.may_have_other_state => {
-                "with {data} set back to an earlier state".to_owned()
+            (None, Some(stop @ Stop::DiedOfSignal)) => {
+                format!("after {} (without a handler, that is like a kill)", stop.description())
             }
-            (None, Some(_)) if has_died_of_stop_signal => {
-                "after the server died of its stop signal (without a handler, that is like a kill)".to_owned()
-            }
-            (None, Some(_)) => "after an orderly stop".to_owned(),
+            (None, Some(stop)) => format!("after {}", stop.description()),
+            (None, None) if case.is_some() => "with {data} set back to an earlier state".to_owned(),
             (None, None) => "during the recording".to_owned(),
         };
         let second =
@@ -216,10 +226,9 @@ impl Job<'_> {
 
         Ok(CrashFinding {
             directory: String::new(),
-            standing: standing.into(),
-            was_starved: standing == Standing::Doubt(Doubt::Starved),
+            standing,
             changed_by_set_up,
-            has_died_of_stop_signal,
+            stop,
             anomaly: failure.anomaly.clone(),
             name: failure.name.clone(),
             node: failure.node.clone(),

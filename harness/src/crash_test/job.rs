@@ -16,6 +16,7 @@ use machine::disk::tree;
 use tokio::sync::mpsc;
 
 use super::budget::{Stage, Waits};
+use super::failure::Failure;
 use super::queue::Queue;
 use super::recording::Recorded;
 use super::set_up_files::SetUpFiles;
@@ -55,6 +56,8 @@ pub(super) struct Job<'a> {
     pub(super) set_up_files: SetUpFiles,
     /// What the last judgement has excused. Each judgement of a trial covers the earlier ones.
     pub(super) excused: RefCell<Vec<Incident>>,
+    /// The failures of that judgement that the trial [goes on beside](Self::goes_on_beside).
+    pub(super) passed_over: RefCell<Vec<Failure>>,
     /// How long a trial waits for a bare majority, and for a start that fails like a finding.
     pub(super) quick_limit: Cell<Duration>,
     /// They include those of its earlier recordings.
@@ -143,6 +146,7 @@ impl<'a> Job<'a> {
             machine,
             set_up_files: SetUpFiles::default(),
             excused: RefCell::default(),
+            passed_over: RefCell::default(),
             quick_limit: Cell::new(shared.quick_limit.get().copied().unwrap_or(Duration::MAX)),
             waits,
             incomparable_roles: RefCell::default(),
@@ -213,7 +217,7 @@ impl<'a> Job<'a> {
             }
 
             let findings = self.triage(recorded, case, &attempt.outcome).await?;
-            tally.lock().add_state(class, attempt, &findings);
+            tally.lock().add_state(class, attempt, findings);
 
             if options.states.is_some_and(|enough| tally.lock().states() >= enough) {
                 stop.request(Reason::LoadComplete);

@@ -3,7 +3,6 @@
 
 use anyhow::bail;
 use checker::incident::{Incident, Standing};
-use checker::verdict::LOST_WRITE;
 use checker::{
     Anomaly, Budget, CheckOutcome, CheckResult, Finding, RunOutcome, Verdict, assertions, run_health,
 };
@@ -32,6 +31,11 @@ pub(super) struct Period {
 impl Period {
     pub(super) fn shift(self, time: Nanos) -> Nanos {
         time - self.began + self.resumed
+    }
+
+    /// The same for a time that may be from before the trial. Such a time is one of its history already.
+    pub(super) fn place(self, time: Nanos) -> Nanos {
+        if time < self.began { time } else { self.shift(time) }
     }
 }
 
@@ -239,7 +243,7 @@ impl Job<'_> {
             let is_explained = incident.node.as_ref().is_some_and(|node| !unexplained.contains(node));
             failures.push(self.describe(incident, anomaly, &nodes, halt, is_explained));
         }
-        failures.retain(|failure| !self.goes_on_beside(failure));
+        self.passed_over.replace(failures.extract_if(.., |failure| self.goes_on_beside(failure)).collect());
         self.excused
             .replace(incidents.into_iter().filter(|incident| incident.standing.is_excused()).collect());
 
@@ -249,11 +253,11 @@ impl Job<'_> {
     }
 
     /// A line that every start logs would end each trial at its first read. So in a campaign, which may know the line, a trial
-    /// ignores it once it has its finding.
+    /// goes on once the line has its finding, and only counts towards that.
     pub(super) fn goes_on_beside(&self, failure: &Failure) -> bool {
         !self.plan.is_decided_by_violation()
             && only_reports(&failure.anomaly.kind)
-            && self.shared.tally.lock().has_settled(failure)
+            && self.shared.tally.lock().settled(failure).is_some()
     }
 
     /// `is_explained` is whether a forbidden line explains the exits of its node.
@@ -387,18 +391,15 @@ fn distinct(mut failures: Vec<Failure>) -> Vec<Failure> {
             *proof == Proof::Response,
             *proof == Proof::Silence,
             anomaly.kind != "lost",
+            anomaly.is_stale_read(),
         )
     });
 
-    // One loss violates the checks of several workloads, and a lost overwrite is read as an old value.
-    let has_loss = failures.iter().any(|failure| failure.anomaly.title == LOST_WRITE);
     let mut kept: Vec<Failure> = Vec::new();
     for failure in failures {
-        let is_same = |other: &Failure| {
-            other.message == failure.message
-                && (other.anomaly.kind == failure.anomaly.kind || failure.proof == Proof::Response)
-        };
-        if !(kept.iter().any(is_same) || has_loss && failure.anomaly.is_stale_read()) {
+        let is_same =
+            |other: &Failure| other.anomaly.kind == failure.anomaly.kind && other.message == failure.message;
+        if !kept.iter().any(is_same) {
             kept.push(failure);
         }
     }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use formats::crash_test::Stop;
 use history::NodeId;
 use internal::crash::Crash;
 use machine::process::ProcessError;
@@ -57,8 +58,6 @@ pub(super) struct Nodes<'a> {
     contact: usize,
     /// Whether repeating the commands of the first start has failed.
     pub(super) has_set_up_failed: bool,
-    /// Whether the signal itself has ended a node that was stopped. Its stop may not have been orderly then.
-    pub(super) has_died_of_stop_signal: bool,
     pub(super) longest_wait: Duration,
 }
 
@@ -78,7 +77,6 @@ impl<'a> Nodes<'a> {
             began: Instant::now(),
             contact: 0,
             has_set_up_failed: false,
-            has_died_of_stop_signal: false,
             longest_wait: Duration::ZERO,
         }
     }
@@ -211,19 +209,23 @@ impl<'a> Nodes<'a> {
     }
 
     /// Stops a node in order, or kills it if that takes too long.
-    pub(super) async fn stop(&mut self, node: &NodeId) -> Result<(), Setback> {
+    pub(super) async fn stop(&mut self, node: &NodeId) -> Result<Stop, Setback> {
         let processes = &self.job.cluster.processes;
         self.check_exits().await?;
 
-        if let Ok(process) = processes.terminate(node).await
-            && let Ok(status) = processes.ended(node, process).await
-        {
-            if !status.obeys_stop_signal() && processes.restart_pause(node).is_none() {
-                return self.exit(node).raise();
-            }
-            self.has_died_of_stop_signal |= status.is_death_by_stop_signal();
+        let mut stop = Stop::Orderly;
+        if let Ok(process) = processes.terminate(node).await {
+            stop = match processes.stopped(node, process).await? {
+                None => Stop::Forced,
+                Some(status) if !status.obeys_stop_signal() && processes.restart_pause(node).is_none() => {
+                    return self.exit(node).raise();
+                }
+                Some(status) if status.is_death_by_stop_signal() => Stop::DiedOfSignal,
+                Some(_) => Stop::Orderly,
+            };
         }
-        self.kill(node).await
+        self.kill(node).await?;
+        Ok(stop)
     }
 
     pub(super) async fn kill(&mut self, node: &NodeId) -> Result<(), Setback> {

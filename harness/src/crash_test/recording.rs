@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use checker::Counts;
-use formats::crash_test::Step;
+use formats::crash_test::{Step, Stop};
 use history::{Event, EventKind, Nanos, RunEventWriter, RunPhase};
 use internal::text::count;
 use machine::disk::recording::{DiskRecorder, Recording, without_numbers};
@@ -16,10 +16,10 @@ use tokio::time::timeout;
 
 use super::cut_history;
 use super::failure::Failure;
-use super::finding::Retry;
+use super::finding::{Origin, Retry};
 use super::job::Job;
 use super::judging::{NodeRecord, Period};
-use super::steps::Steps;
+use super::steps::{Restart, Steps};
 use crate::files;
 use crate::judge::FinalState;
 use crate::load::Load;
@@ -51,7 +51,10 @@ pub(super) struct Recorded {
     /// Set if the recording has a violation: the end of the part whose history has none.
     pub(super) violated_from: Option<Nanos>,
     pub(super) do_followers_serve: bool,
-    pub(super) has_died_of_stop_signal: bool,
+    restart: Option<Restart>,
+    /// The least orderly stop of a node.
+    pub(super) stop: Stop,
+    forced_stops: u64,
     /// The resident memory of the nodes.
     pub(super) memory_bytes: u64,
 }
@@ -110,8 +113,17 @@ impl Job<'_> {
         let mut steps = Steps::new(self, &disks);
         let result = Box::pin(steps.under_load()).await;
         let result = self.failures(result, Period::default(), &[]).await;
-        let has_died_of_stop_signal = steps.nodes.has_died_of_stop_signal;
-        let Steps { done: steps, templates, obstacle, all_stopped, memory_bytes, .. } = steps;
+        let Steps {
+            done: steps,
+            templates,
+            obstacle,
+            all_stopped,
+            restart,
+            stop,
+            forced_stops,
+            memory_bytes,
+            ..
+        } = steps;
 
         cluster.end_all().await?;
         self.watch_files(of_set_up);
@@ -134,7 +146,9 @@ impl Job<'_> {
             all_stopped,
             violated_from: None,
             do_followers_serve,
-            has_died_of_stop_signal,
+            restart,
+            stop,
+            forced_stops,
             memory_bytes,
         };
         recorded.count_calls(cluster.nodes.len() > 1);
@@ -155,7 +169,7 @@ impl Job<'_> {
             .with_context(|| format!("it did not serve within {limit:.0?}"))??;
 
         disks.end_set_up();
-        if !plan.options.first_start && !cluster.nodes_with_entrypoints().is_empty() {
+        if !self.shared.options.first_start && !cluster.nodes_with_entrypoints().is_empty() {
             disks.save_all();
         }
         if !self.is_first {
@@ -275,8 +289,11 @@ impl Job<'_> {
 
         for failure in &evidence.failures {
             let key = failure.key(evidence.circumstances);
+            let restart = recorded.restart.filter(|restart| restart.explains(failure, &recorded.history));
+
             self.copy_nodes()?;
-            self.keep_finding(&key, None, &evidence, failure, Retry::Impossible)?;
+            let origin = Origin::Recording(restart.map(|restart| restart.stop));
+            self.keep_finding(&key, origin, &evidence, failure, Retry::Impossible)?;
         }
         self.end_if_violated();
         if evidence.failures.iter().all(|failure| self.goes_on_beside(failure)) {
@@ -305,6 +322,7 @@ impl Job<'_> {
         let mut tally = self.shared.tally.lock();
         tally.sweep.steps.clone_from(&recorded.steps);
         tally.sweep.operations = operations;
+        tally.sweep.forced_stops = Some(recorded.forced_stops);
         obstacle.into_iter().for_each(|sentence| tally.untested(sentence.to_owned()));
         nodes.problems.iter().for_each(|sentence| tally.untested(sentence.clone()));
         for caveat in nodes.caveats.iter().chain(&self.sink.caveats()) {

@@ -39,7 +39,10 @@ impl Job<'_> {
         state: &Path,
     ) -> anyhow::Result<()> {
         self.replace_state(state)?;
-        Ok(recorded.disks.restore_copy(&self.cluster.processes, start.data.path()).await?)
+        Ok(recorded
+            .disks
+            .restore_copy(&self.cluster.processes, start.data.path(), &start.undone_syncs)
+            .await?)
     }
 
     pub(super) fn copy_state(&self) -> anyhow::Result<TempDir> {

@@ -11,7 +11,6 @@ use super::failure::Failure;
 use super::job::Job;
 use crate::cluster::reach::WrittenFiles;
 use crate::digest;
-use crate::judge::crash_test::only_reports;
 
 #[derive(Default)]
 pub(super) struct SetUpFiles(Mutex<Watched>);
@@ -89,9 +88,7 @@ impl Job<'_> {
 
     /// Whether such a file may explain these failures. It explains a forbidden line only if the nodes did not start or serve.
     pub(super) fn may_lack_set_up(&self, failures: &[Failure]) -> bool {
-        let is_outage =
-            |failure: &Failure| !failure.proof.is_about_data() && !only_reports(&failure.anomaly.kind);
-        failures.iter().any(is_outage) && self.changed_by_set_up().is_some()
+        failures.iter().any(Failure::is_outage) && self.changed_by_set_up().is_some()
     }
 }
 

@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
-use formats::crash_test::Step;
+use formats::crash_test::{self, Step};
 use futures_util::future::join_all;
-use history::{Nanos, NodeId, Role};
+use history::{Event, Nanos, NodeId, Role};
 use internal::lists::Order;
 use internal::text::count;
 use machine::disk::recording::DiskRecorder;
@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 use super::POLL_PERIOD;
 use super::catch_up::Received;
-use super::failure::{Halt, Setback};
+use super::failure::{Failure, Halt, Setback};
 use super::job::Job;
 use super::nodes::{Nodes, Wait};
 use crate::load::stop::{Reason, Stop};
@@ -37,6 +37,30 @@ const LAG_WRITERS: u32 = 16;
 /// The writes of each between two looks at the limits.
 const LAG_BATCH: u32 = 40;
 
+/// The orderly restart of a recording.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Restart {
+    /// The least orderly one of its nodes.
+    pub(super) stop: crash_test::Stop,
+    /// The time of the last kill before it, or else 0.
+    pub(super) last_kill: Nanos,
+    pub(super) stopped: Nanos,
+    pub(super) has_served: bool,
+}
+
+impl Restart {
+    /// Whether a failure of the recording has this restart before it, and no kill.
+    pub(super) fn explains(&self, failure: &Failure, history: &[Event]) -> bool {
+        let proof = failure.anomaly.operations.iter().filter_map(|index| history.get(*index as usize));
+        let calls = proof.map(|invocation| invocation.time);
+
+        match calls.clone().min().zip(calls.max()) {
+            Some((first, last)) => (self.last_kill..self.stopped).contains(&first) && self.stopped < last,
+            None => !self.has_served && failure.is_outage(),
+        }
+    }
+}
+
 /// A recording after its first start.
 pub(super) struct Steps<'a> {
     job: &'a Job<'a>,
@@ -50,6 +74,11 @@ pub(super) struct Steps<'a> {
     /// Whether a server does not descend from its node's command. Stopping that would only seem to be a crash.
     is_server_foreign: bool,
     pub(super) all_stopped: Option<Nanos>,
+    last_kill: Nanos,
+    pub(super) restart: Option<Restart>,
+    /// The least orderly stop of a node so far.
+    pub(super) stop: crash_test::Stop,
+    pub(super) forced_stops: u64,
     pub(super) memory_bytes: u64,
 }
 
@@ -67,6 +96,10 @@ impl<'a> Steps<'a> {
             obstacle: None,
             is_server_foreign: false,
             all_stopped: None,
+            last_kill: Nanos::default(),
+            restart: None,
+            stop: crash_test::Stop::default(),
+            forced_stops: 0,
             memory_bytes: 0,
         }
     }
@@ -82,9 +115,24 @@ impl<'a> Steps<'a> {
         self.templates.push(used);
         result?;
 
-        for node in self.job.cluster.nodes.iter().rev().filter(|_| !self.is_server_foreign) {
-            self.nodes.stop(node).await?;
+        if !self.is_server_foreign {
+            for node in self.job.cluster.nodes.iter().rev() {
+                self.stop_node(node).await?;
+            }
         }
+        Ok(())
+    }
+
+    async fn stop_node(&mut self, node: &NodeId) -> Result<(), Setback> {
+        let stop = self.nodes.stop(node).await?;
+        self.stop = self.stop.max(stop);
+        self.forced_stops += u64::from(stop == crash_test::Stop::Forced);
+        Ok(())
+    }
+
+    async fn kill(&mut self, node: &NodeId) -> Result<(), Setback> {
+        self.nodes.kill(node).await?;
+        self.last_kill = self.load.recorder.clock.now();
         Ok(())
     }
 
@@ -199,10 +247,10 @@ impl<'a> Steps<'a> {
         self.begin(&format!("leader change without {leader}"));
         self.nodes.check_exits().await?;
         for follower in &ranked[1..] {
-            self.nodes.kill(follower).await?;
+            self.kill(follower).await?;
         }
         sleep(plan.target.election_timeout() / 4).await;
-        self.nodes.kill(leader).await?;
+        self.kill(leader).await?;
 
         let others = Vec::from_iter(cluster.nodes.iter().filter(|node| *node != leader).cloned());
         match self.nodes.start(&others).await {
@@ -227,7 +275,7 @@ impl<'a> Steps<'a> {
         for lag in LAGS {
             if end.is_some() {
                 self.begin(&format!("longer absence of {node}"));
-                self.nodes.kill(node).await?;
+                self.kill(node).await?;
             }
 
             let at_departure = Received::now(cluster.links(), role);
@@ -319,11 +367,20 @@ impl<'a> Steps<'a> {
         for role in cluster.roles.all().iter().rev() {
             let ranked = self.by_rank(role).await;
             for node in ranked.iter().rev().take(if role.keeps_data { 1 } else { ranked.len() }) {
-                self.nodes.stop(node).await?;
+                self.stop_node(node).await?;
             }
         }
-        self.all_stopped = self.nodes.up.is_empty().then(|| self.load.recorder.clock.now());
-        self.nodes.start(&cluster.nodes).await?;
+        let stopped = self.load.recorder.clock.now();
+        self.all_stopped = self.nodes.up.is_empty().then_some(stopped);
+
+        let started = self.nodes.start(&cluster.nodes).await;
+        self.restart = Some(Restart {
+            stop: self.stop,
+            last_kill: self.last_kill,
+            stopped,
+            has_served: started.is_ok(),
+        });
+        started?;
 
         self.begin("load");
         self.serve().await

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use checker::incident::{Doubt, Excuse, Incident, Incidents, Standing};
 use checker::symptom::Symptom;
-use formats::crash_test::{self, CrashFinding, CrashTally, Sweep};
+use formats::crash_test::{CrashFinding, CrashTally, Sweep};
 use formats::requirement::Requirement;
 use internal::crash::Crash;
 use internal::lists::Order;
@@ -23,14 +23,24 @@ const MOST_CLASSES: usize = 100_000;
 /// The findings of each [`Standing`]. Further symptoms become one incident, which no known entry covers.
 const MOST_FINDINGS: usize = 10;
 
-/// Less is weaker: first by the stronger of two crashes, and then by whether the second one is needed.
+/// Less is weaker: first by the stronger of two crashes, and then by whether the second one is needed. `None` is no crash.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Strength(Crash, Option<Crash>, Crash);
+pub(super) struct Strength(Option<Crash>, Option<Crash>, Option<Crash>);
 
 impl Strength {
-    pub(super) fn of(first: Crash, second: Option<Crash>) -> Self {
-        Self(first.max(second.unwrap_or(first)), second, first)
+    /// Without a `first` crash, the nodes were stopped by their signal.
+    pub(super) fn of(first: Option<Crash>, second: Option<Crash>) -> Self {
+        Self(first.max(second), second, first)
     }
+
+    fn needs_crash(self) -> bool {
+        self.0.is_some()
+    }
+}
+
+/// Less is better. A failure that needs no crash is not attributed to one, even if only that could be repeated.
+fn merit(standing: Standing, strength: Strength, was_repeated: bool) -> impl Ord {
+    (standing.rank(), strength.needs_crash(), !was_repeated, strength)
 }
 
 /// What a job has to do about a failure.
@@ -145,8 +155,10 @@ impl Tally {
         self.advance(class, ClassStatus::Claimed)
     }
 
-    /// `findings` are those that the state belongs to.
-    pub(super) fn add_state(&mut self, class: Class, attempt: Attempt, findings: &[Key]) {
+    /// `findings` are those of the failures that have ended its trial.
+    pub(super) fn add_state(&mut self, class: Class, attempt: Attempt, mut findings: Vec<Key>) {
+        findings.extend(attempt.passed_over.iter().filter_map(|failure| self.settled(failure)).cloned());
+
         match attempt.outcome {
             Outcome::Undecided(why) => {
                 return self.undecided(format!("The checkers could not decide a state ({why})."));
@@ -206,17 +218,18 @@ impl Tally {
 
     pub(super) fn violations(&self) -> impl Iterator<Item = &CrashFinding> {
         let findings = self.findings.iter().map(|(_, finding)| finding);
-        findings.filter(|finding| finding.standing == crash_test::Standing::Violation)
+        findings.filter(|finding| finding.standing == Standing::Violation)
     }
 
-    /// Whether a failure is a violation whose finding needs no further trial.
-    pub(super) fn has_settled(&self, failure: &Failure) -> bool {
-        self.findings.iter().any(|(key, finding)| {
-            finding.standing == crash_test::Standing::Violation
+    /// The key of a failure, if it is a violation whose finding needs no further trial.
+    pub(super) fn settled(&self, failure: &Failure) -> Option<&Key> {
+        let is_settled = |(key, finding): &&(Key, CrashFinding)| {
+            finding.standing == Standing::Violation
                 && key.has_symptom_of(failure)
                 && !finding.is_untried
                 && !self.investigated.iter().any(|other| other.has_symptom_of(failure))
-        })
+        };
+        self.findings.iter().find(is_settled).map(|(key, _)| key)
     }
 
     fn position(&self, key: &Key) -> Option<usize> {
@@ -237,10 +250,10 @@ impl Tally {
     }
 
     /// Whether an example of a symptom is new, or better than the kept one.
-    fn is_wanted(&self, key: &Key, strength: Strength, was_repeated: bool) -> bool {
+    fn is_wanted(&self, key: &Key, standing: Standing, strength: Strength, was_repeated: bool) -> bool {
         let Some(position) = self.position(key) else { return self.has_room_for(key) };
         let kept = &self.findings[position].1;
-        (!was_repeated, strength) < (!kept.was_repeated, strength_of(kept))
+        merit(standing, strength, was_repeated) < merit(kept.standing, strength_of(kept), kept.was_repeated)
     }
 
     pub(super) fn claim(&mut self, key: &Key, strength: Strength, proof: Proof) -> Claim {
@@ -248,7 +261,7 @@ impl Tally {
         let is_tried =
             |position: usize| !self.findings[position].1.is_untried || self.investigated.contains(key);
         let has_had_wait = proof.may_be_slow() && self.position(key).is_some_and(is_tried);
-        if has_had_wait || !self.is_wanted(key, strength, true) {
+        if has_had_wait || !self.is_wanted(key, key.standing, strength, true) {
             return Claim::Count;
         }
         if self.investigated.contains(key) {
@@ -281,7 +294,7 @@ impl Tally {
 
     /// Keeps a finding unless there is a better one. Returns its directory, and whether its symptom or its standing is new.
     pub(super) fn add_finding(&mut self, key: &Key, finding: CrashFinding) -> Option<(String, bool)> {
-        if !self.is_wanted(key, strength_of(&finding), finding.was_repeated) {
+        if !self.is_wanted(key, finding.standing, strength_of(&finding), finding.was_repeated) {
             self.note_if_unlisted(key, finding.incident());
             return None;
         }
@@ -334,7 +347,10 @@ impl Tally {
             ..finding.clone()
         };
         let mut findings: Vec<CrashFinding> = self.findings.iter().map(counted).collect();
-        findings.order_by_key(|finding| (finding.standing, finding.is_untried, strength_of(finding)));
+        findings.order_by_key(|finding| {
+            let strength = strength_of(finding);
+            (finding.standing, strength.needs_crash(), finding.is_untried, strength)
+        });
 
         Sweep {
             schema: Sweep::SCHEMA,
@@ -349,5 +365,7 @@ impl Tally {
 }
 
 fn strength_of(finding: &CrashFinding) -> Strength {
-    Strength::of(finding.cut.as_ref().map_or(Crash::Kill, |cut| cut.crash), finding.second_crash)
+    // A recording has kills of its own.
+    let first = finding.cut.as_ref().map_or(Crash::Kill, |cut| cut.crash);
+    Strength::of(finding.stop.is_none().then_some(first), finding.second_crash)
 }

@@ -10,7 +10,7 @@ use machine::disk::recording::CrashState;
 
 use super::POLL_PERIOD;
 use super::failure::{Failure, Key};
-use super::finding::Retry;
+use super::finding::{Origin, Retry};
 use super::job::Job;
 use super::recording::Recorded;
 use super::tally::{Claim, Strength};
@@ -62,8 +62,8 @@ impl Job<'_> {
     ) -> anyhow::Result<Vec<Key>> {
         let Outcome::Failed(evidence) = outcome else { return Ok(Vec::new()) };
         let tally = &self.shared.tally;
-        let strength =
-            Strength::of(case.state.crash, evidence.is_at_second_start().then_some(case.second_crash));
+        let first_crash = (!case.is_control).then_some(case.state.crash);
+        let strength = Strength::of(first_crash, evidence.is_at_second_start().then_some(case.second_crash));
 
         let mut keys = Vec::new();
         for failure in &evidence.failures {
@@ -129,7 +129,7 @@ impl Job<'_> {
             }
 
             self.copy_failing_data(recorded, case, evidence).await?;
-            self.keep_finding(&key, Some((recorded, case)), evidence, failure, Retry::NotYet)?;
+            self.keep_finding(&key, Origin::Trial(recorded, case), evidence, failure, Retry::NotYet)?;
         }
         Ok(())
     }
@@ -190,7 +190,7 @@ impl Job<'_> {
                     self.discard_untried(&first_key)?;
                 }
                 self.copy_failing_data(recorded, case, &again).await?;
-                self.keep_finding(&key, Some((recorded, case)), &again, repeated, Retry::Failed)?;
+                self.keep_finding(&key, Origin::Trial(recorded, case), &again, repeated, Retry::Failed)?;
             }
 
             self.keep_others(recorded, case, &again, Some((failure, evidence.circumstances))).await?;

@@ -68,6 +68,8 @@ pub(super) struct Attempt {
     /// Whether no earlier state had the same files.
     pub(super) is_new: bool,
     pub(super) is_torn: bool,
+    /// The failures that had their finding, and did not end the trial.
+    pub(super) passed_over: Vec<Failure>,
     pub(super) longest_wait: Duration,
     pub(super) last_read: Vec<serde_json::Value>,
 }
@@ -117,6 +119,8 @@ pub(super) struct SecondStart {
     pub(super) longest_wait_before: Duration,
     /// A repeated `init` has changed `{state}` together with the data.
     pub(super) state: TempDir,
+    /// See [`machine::disk::Disk::undone_sync`]. The times are those of the history.
+    pub(super) undone_syncs: Vec<(NodeId, Nanos)>,
     position: Position,
     majority: Vec<NodeId>,
     circumstances: Cell<Circumstances>,
@@ -151,6 +155,7 @@ impl Job<'_> {
             outcome: Outcome::Passed,
             is_new: earlier.is_none(),
             is_torn: restored.is_torn,
+            passed_over: Vec::new(),
             longest_wait: Duration::ZERO,
             last_read: Vec::new(),
         };
@@ -168,6 +173,7 @@ impl Job<'_> {
         let result = Box::pin(trial.run()).await;
         let failures = trial.end(result).await?;
 
+        attempt.passed_over = self.passed_over.take();
         attempt.longest_wait = trial.nodes.longest_wait;
         attempt.last_read = trial.requests.final_results();
         trial.nodes.circumstances.was_pid_taken = !failures.is_empty()
@@ -304,10 +310,15 @@ impl<'a> Trial<'a> {
         let data = TempDir::new_in(&self.job.paths.dir)?;
         self.recorded.disks.copy_to(data.path()).context("cannot copy the data after the second crash")?;
         let position = self.requests.position().await;
+        let undone_sync = |node: &NodeId| {
+            let time = self.job.cluster.processes.disk(node)?.undone_sync()?;
+            Some((node.clone(), self.requests.period.place(time)))
+        };
         self.second_start = Some(Rc::new(SecondStart {
             data,
             longest_wait_before: self.nodes.longest_wait,
             state: self.job.copy_state()?,
+            undone_syncs: all.iter().filter_map(undone_sync).collect(),
             position,
             majority: self.majority.clone(),
             circumstances: Cell::new(self.nodes.circumstances),

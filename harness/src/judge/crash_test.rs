@@ -1,9 +1,9 @@
 //! Sums up the states of a sweep from its `crashes.json`. Each of them was [judged](super::observed) when it was tried.
 
 use anyhow::ensure;
-use checker::incident::{Incident, Incidents};
+use checker::incident::{Excuse, Incident, Incidents, Standing};
 use checker::{Anomaly, Assessed, Claim, Coverage, Decision, Finding, RunOutcome, Sightings, Verdict};
-use formats::crash_test::{CrashFinding, CrashTally, Standing, Sweep};
+use formats::crash_test::{CrashFinding, CrashTally, Sweep};
 use formats::requirement::{Requirement, Step};
 use formats::run::Remainder;
 use formats::run::stored::read_sweep;
@@ -159,12 +159,18 @@ fn listed_apart(sweep: &Sweep) -> Vec<String> {
         (states > 0).then(|| format!("{} {what}.", count(states as usize, "state")))
     };
     let kinds = [
-        (Standing::StrictDisk, "of a disk less orderly than ext4 failed, which only --disk strict counts"),
         (
-            Standing::FirstStart,
+            Standing::Excused(Excuse::StrictDisk),
+            "of a disk less orderly than ext4 failed, which only --disk strict counts",
+        ),
+        (
+            Standing::Excused(Excuse::FirstStart),
             "from before the first acknowledged write failed, which only --first-start counts",
         ),
-        (Standing::Allowed, "with a torn write did not start, which the description allows"),
+        (
+            Standing::Excused(Excuse::TornWrite),
+            "with a torn write did not start, which the description allows",
+        ),
     ];
     kinds.into_iter().filter_map(sentence).collect()
 }

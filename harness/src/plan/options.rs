@@ -104,11 +104,11 @@ pub struct Options {
     /// (nothing) [default: ordered]
     #[arg(long, value_name = "GUARANTEES")]
     pub disk: Option<Named<Promises>>,
-    /// Test the first start too: do not save the volumes of an image after it. In a crash test, also count failures after a
-    /// crash before the first acknowledged write as violations
-    #[arg(long)]
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub first_start: bool,
+    /// Test the first start too: do not save the volumes of an image after it. In a crash test, a failure after a crash before the
+    /// first acknowledged write is then a violation instead of a doubt. `--first-start=false` accepts such a failure
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_start: Option<bool>,
     /// The longest time without service while a majority is up, and the longest time until service after a fault has healed, such
     /// as `3s/2s`; or the share of operations that must succeed, such as 0.99 or `total` [default: what the target promises, and
     /// only the workload `availability` checks that]

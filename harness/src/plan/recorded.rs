@@ -376,7 +376,7 @@ impl Options {
             situations: options.situations,
             min_cases: options.min_cases,
             only_situation: options.only_situation.clone(),
-            first_start: options.first_start || crashes.is_some_and(|test| test.first_start),
+            first_start: options.first_start.or(crashes.is_some_and(|test| test.first_start).then_some(true)),
             disk: optional(info.disk.as_deref())?,
             availability: optional(info.availability.as_deref())?,
             settle: optional(options.settle.as_deref())?,

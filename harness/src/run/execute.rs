@@ -222,7 +222,7 @@ impl Run<'_> {
 
         let cluster = &self.cluster;
         cluster.ready().await?;
-        if !self.plan.options.first_start {
+        if self.plan.options.first_start != Some(true) {
             cluster.save_volumes().await;
         }
 

@@ -189,8 +189,8 @@ pub struct RecordedOptions {
     #[serde(skip_serializing_if = "Not::not")]
     pub(crate) requires_assertions: bool,
 
-    #[serde(skip_serializing_if = "Not::not")]
-    pub(crate) first_start: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) first_start: Option<bool>,
 
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) clients: Vec<String>,

@@ -4,8 +4,9 @@ use std::collections::HashSet;
 use std::path::{Component, Path};
 use std::slice;
 
+use checker::incident::{Doubt, Excuse, Standing};
 use checker::{Anomaly, Verdict};
-use formats::crash_test::{CrashFinding, Cut, Standing, Sweep};
+use formats::crash_test::{CrashFinding, Cut, Sweep};
 use formats::run::stored::read_finding_events;
 use history::{History, Nanos, NodeId, RunPaths, read_history};
 use internal::crash::Crash;
@@ -36,7 +37,7 @@ pub(crate) struct Entry<'a> {
     pub(crate) logs: Vec<Log>,
 }
 
-/// The findings by standing. Violations are ordered as in [`crate::order`].
+/// The findings by standing. Violations that need no crash come first, and are otherwise ordered as in [`crate::order`].
 pub(crate) fn read_all<'a>(
     dir: &RunPaths,
     sweep: &'a Sweep,
@@ -50,7 +51,11 @@ pub(crate) fn read_all<'a>(
         let kind = &finding.anomaly.kind;
         let rank = (finding.standing == Standing::Violation).then(|| {
             let is_repeat = !kinds.insert(kind);
-            (is_repeat, verdict.anomalies.iter().position(|anomaly| anomaly.kind == *kind))
+            (
+                finding.stop.is_none(),
+                is_repeat,
+                verdict.anomalies.iter().position(|anomaly| anomaly.kind == *kind),
+            )
         });
         ranked.push((rank, finding));
     }
@@ -188,36 +193,46 @@ impl<'a> Entry<'a> {
     }
 }
 
-pub(crate) fn heading(standing: Standing) -> &'static str {
-    match standing {
-        Standing::Violation => "Violations",
-        Standing::Unconfirmed => "Unconfirmed failures",
-        Standing::StrictDisk => "Failures that need a disk less orderly than ext4",
-        Standing::FirstStart => "Failures before the first acknowledged write",
-        Standing::Allowed => "Allowed refusals to start",
-    }
+/// How findings are listed together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Section {
+    pub(crate) anchor: &'static str,
+    pub(crate) heading: &'static str,
+    /// Why they are not violations.
+    pub(crate) explanation: &'static str,
 }
 
-/// Why such findings are not violations.
-pub(crate) fn explanation(standing: Standing) -> Option<&'static str> {
-    match standing {
-        Standing::Violation => None,
-        Standing::Unconfirmed => Some(
-            "The test itself may have caused these: no second try has shown them again, other processes held the CPUs, or a \
+impl Section {
+    pub(crate) fn of(standing: Standing) -> Self {
+        let section = |anchor, heading, explanation| Self { anchor, heading, explanation };
+        match standing {
+            Standing::Violation => section("anomalies", "Violations", ""),
+            //NEW
+            Standing::Doubt(_) => section(
+                "unconfirmed",
+                "Unconfirmed failures",
+                "The test itself may have caused these: no second try has shown them again, other processes held the CPUs, or a \
                  repeated set-up had changed a file. They are not violations, but the outcome cannot be valid.",
-        ),
-        Standing::StrictDisk => Some(
-            "The server relies on more than POSIX promises, for example that an fsync also saves the names of other files. \
+            ),
+            Standing::Excused(Excuse::StrictDisk) => section(
+                "strict-disk",
+                "Failures that need a disk less orderly than ext4",
+                "The server relies on more than POSIX promises, for example that an fsync also saves the names of other files. \
                  Add `--disk strict` to repeat these failures, and to make them violations.",
-        ),
-        Standing::FirstStart => Some(
-            "No acknowledged data was at risk, and many systems promise nothing about a crash during \
+            ),
+            Standing::Excused(Excuse::FirstStart) => section(
+                "first-start",
+                "Failures before the first acknowledged write",
+                "No acknowledged data was at risk, and many systems promise nothing about a crash during \
                  their first start. These are violations only with `--first-start`.",
-        ),
-        Standing::Allowed => Some(
-            "The server refused to start after a torn write that it had never acknowledged. Its \
+            ),
+            Standing::Excused(_) => section(
+                "allowed",
+                "Allowed refusals to start",
+                "The server refused to start after a torn write that it had never acknowledged. Its \
                  description allows that with `allow_torn_write_refusal`.",
-        ),
+            ),
+        }
     }
 }
 

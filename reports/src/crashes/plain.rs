@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use checker::RunOutcome;
-use formats::crash_test::{Standing, Sweep};
+use checker::incident::Standing;
+use formats::crash_test::Sweep;
 use history::RunPaths;
 use internal::lists::distinct;
 
-use super::entry::{self, Entry};
+use super::entry::{self, Entry, Section};
 use super::file_operations;
 use crate::conclusion::{self, Conclusion};
 use crate::errors::Errors;
@@ -95,18 +96,14 @@ pub(crate) fn details(
         |entry: &Entry<'_>| run.deciding_failure().is_some_and(|first| first.id == entry.anomaly.id);
     let mut out: String = full.iter().map(|entry| in_full(entry, is_said(entry), dir, width)).collect();
 
-    for group in rest.chunk_by(|one, other| one.finding.standing == other.finding.standing) {
-        let standing = group[0].finding.standing;
+    let section = |entry: &Entry<'_>| Section::of(entry.finding.standing);
+    for group in rest.chunk_by(|one, other| section(one) == section(other)) {
+        let Section { heading, explanation, .. } = section(&group[0]);
         let heading =
-            if standing == Standing::Violation { "More violations" } else { entry::heading(standing) };
+            if group[0].finding.standing == Standing::Violation { "More violations" } else { heading };
 
         out += "\n";
-        out += &wrapped(
-            "",
-            "",
-            &format!("{heading}. {}", entry::explanation(standing).unwrap_or_default()),
-            width,
-        );
+        out += &wrapped("", "", &format!("{heading}. {explanation}"), width);
         out.extend(group.iter().map(|entry| in_short(entry, dir, width)));
     }
 

@@ -1,7 +1,8 @@
 //! `README.txt` in the folder of a finding: a bug report for a maintainer of the server, who has neither
 //! shakedown nor the rest of the run directory.
 
-use formats::crash_test::{Cut, Program, Standing};
+use checker::incident::{Doubt, Excuse, Standing};
+use formats::crash_test::{Cut, Program};
 
 use super::entry::Entry;
 use super::file_operations;
@@ -68,7 +69,7 @@ fn expected(run: &Run, entry: &Entry<'_>) -> String {
             "The server serves reads and writes, and keeps every acknowledged write, also when nodes are \
              killed or restarted."
         }
-        Standing::FirstStart => {
+        Standing::Excused(Excuse::FirstStart) => {
             "After the crash the server starts, and serves reads and writes. No write had been acknowledged \
              before it."
         }

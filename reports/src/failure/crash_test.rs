@@ -81,13 +81,14 @@ fn circumstances<'a>(entry: &'a Entry<'_>, evidence: &Evidence<'_>, failure: &Fa
     let during = failure.period.iter().flat_map(|period| active(stops, period.began, period.seen));
     faults.extend(during.rev().map(|(stop, _)| stop));
 
+    if let (Some(stop), None) = (finding.stop, finding.second_crash) {
+        return Circumstances { faults, words: format!(" after {}", stop.description()) };
+    }
+
     let words = match (finding.second_crash, &finding.cut, failure.period) {
         (Some(second), ..) => format!(" after a second crash: {}", second.description()),
         (None, Some(cut), _) => format!(" after {}", cut.crash.description()),
-        (None, None, _) if finding.has_died_of_stop_signal => {
-            " after the server died of its stop signal".to_owned()
-        }
-        (None, None, _) if finding.has_failing_data => " after an orderly stop".to_owned(),
+        (None, None, _) if finding.has_failing_data => " with {data} set back to an earlier state".to_owned(),
         (None, None, Some(period)) if entry.stops.is_some() => {
             let without = || Circumstances { faults: Vec::new(), words: " without a crash".to_owned() };
             return cause::of_proof(stops, &[], evidence, period).unwrap_or_else(without);

@@ -2,7 +2,8 @@
 
 use askama::Template;
 use checker::RunOutcome;
-use formats::crash_test::{Standing, Sweep};
+use checker::incident::Standing;
+use formats::crash_test::Sweep;
 use history::RunPaths;
 use internal::crash::{FileOperation, Survival};
 use internal::lists::distinct;
@@ -11,7 +12,7 @@ use super::Page;
 use super::anomaly::{self, AnomalyView};
 use super::context::{self, Fact};
 use crate::conclusion::Conclusion;
-use crate::crashes::entry::Entry;
+use crate::crashes::entry::{Entry, Section};
 use crate::crashes::file_operations::{self, Row};
 use crate::crashes::plain;
 use crate::errors::Errors;
@@ -41,9 +42,9 @@ struct SweepPage<'a> {
     logs: Vec<&'a Log>,
 }
 
-/// The findings of one standing.
+/// The findings of one section.
 struct Group<'a> {
-    standing: Standing,
+    section: Section,
     findings: Vec<(&'a Entry<'a>, AnomalyView<'a>)>,
 }
 
@@ -52,16 +53,6 @@ impl Group<'_> {
     fn line(&self) -> String {
         let names = distinct(self.findings.iter().map(|(entry, _)| text::clip(entry.anomaly.name(), 60)));
         format!("{}: {}", plural(self.findings.len(), "finding"), names.join(", "))
-    }
-
-    fn anchor(&self) -> &'static str {
-        match self.standing {
-            Standing::Violation => "anomalies",
-            Standing::Unconfirmed => "unconfirmed",
-            Standing::StrictDisk => "strict-disk",
-            Standing::FirstStart => "first-start",
-            Standing::Allowed => "allowed",
-        }
     }
 }
 
@@ -110,7 +101,7 @@ pub(crate) fn render(
     page.problems = &run.problems;
     page.commands.push(("Repeat", verdict.repro.clone()));
 
-    let violations = groups.first_mut().filter(|group| group.standing == Standing::Violation);
+    let violations = groups.first_mut().filter(|group| group.section == Section::of(Standing::Violation));
     let first = violations.and_then(|group| group.findings.first_mut()).map(|(entry, view)| {
         page.take_proof(view);
         page.commands.extend(entry.command(&entry.finding.directory).map(|command| ("Server", command)));
@@ -140,12 +131,12 @@ impl SweepPage<'_> {
 fn groups<'a>(entries: &'a [Entry<'a>]) -> Vec<Group<'a>> {
     let mut groups: Vec<Group<'a>> = Vec::new();
     for (position, entry) in entries.iter().enumerate() {
-        let standing = entry.finding.standing;
+        let section = Section::of(entry.finding.standing);
         let finding = (entry, anomaly::of_finding(entry, position));
 
-        match groups.last_mut().filter(|group| group.standing == standing) {
+        match groups.last_mut().filter(|group| group.section == section) {
             Some(group) => group.findings.push(finding),
-            None => groups.push(Group { standing, findings: vec![finding] }),
+            None => groups.push(Group { section, findings: vec![finding] }),
         }
     }
     groups

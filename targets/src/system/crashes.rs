@@ -65,6 +65,7 @@ impl System {
         CrashPolicy {
             scratch,
             allows_torn_write_refusal: table.allow_torn_write_refusal,
+            has_fragile_first_start: false,
             start_timeout: table.start_timeout,
             snapshot_lag: table.snapshot_lag,
         }

@@ -14,6 +14,8 @@ pub struct CrashPolicy {
     /// The files whose contents no start depends on, by their path from the node's directory or from the root.
     pub scratch: Vec<FilePattern>,
     pub allows_torn_write_refusal: bool,
+    /// Whether it needs an operator after a crash during its first start. That makes `--first-start=false` the default.
+    pub has_fragile_first_start: bool,
     /// The time limit of a start with one node of each role, if that needs less time than a cluster.
     pub start_timeout: Option<Duration>,
     /// After how many missed writes a node needs a snapshot, if that is known.

@@ -143,6 +143,37 @@ fn crash_test_gets_what_only_its_sentences_said() {
 }
 
 #[test]
+fn findings_of_format_2_keep_their_standings_and_stops() {
+    let converted = |keys: serde_json::Value| {
+        let mut finding = json!({
+            "directory": "findings/F1", "panic": "", "circumstances": "", "states": 1, "was_repeated": false,
+            "has_failing_data": false, "anomaly": anomaly("", "crash", ""),
+        });
+        finding.as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
+        let mut file = json!(Sweep { schema: 2, ..Sweep::default() });
+        file["findings"] = json!([finding]);
+
+        let finding = read_sweep(&run(&[("crashes.json", file)]).1).unwrap().findings.remove(0);
+        format!("{:?} {:?}", finding.standing, finding.stop)
+    };
+
+    for (keys, expected) in [
+        (json!({"standing": "violation"}), "Violation None"),
+        (json!({"standing": "violation", "has_failing_data": true}), "Violation Some(Orderly)"),
+        (json!({"standing": "violation", "has_died_of_stop_signal": true}), "Violation Some(DiedOfSignal)"),
+        (json!({"standing": "unconfirmed"}), "Doubt(NotRepeated) None"),
+        (json!({"standing": "unconfirmed", "is_untried": true}), "Doubt(Unconfirmed) None"),
+        (json!({"standing": "unconfirmed", "was_starved": true}), "Doubt(Starved) None"),
+        (json!({"standing": "unconfirmed", "changed_by_set_up": "key"}), "Doubt(Untested) None"),
+        (json!({"standing": "strict-disk"}), "Excused(StrictDisk) None"),
+        (json!({"standing": "first-start"}), "Excused(FirstStart) None"),
+        (json!({"standing": "allowed"}), "Excused(TornWrite) None"),
+    ] {
+        assert_eq!(converted(keys), expected);
+    }
+}
+
+#[test]
 fn description_gets_the_present_keys_and_options() {
     let keys =
         |table| toml::Table::deserialize(toml::de::Deserializer::from(toml::Spanned::new(0..0, table)));

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use std::time::{Instant, SystemTime};
 
 use history::NodeId;
-use internal::crash::UNSEEN_SYNCS;
 use machine::disk::{FileUse, Undone};
 use machine::procfs;
 use nemesis::{Kind, Nemesis};
@@ -226,7 +225,7 @@ impl Storage {
                     names(&synced_late)
                 ),
             };
-            Some((undone.time, format!("{fact}{further} {UNSEEN_SYNCS}")))
+            Some((undone.time, fact + &further))
         };
         self.undone.iter().filter_map(describe).collect()
     }

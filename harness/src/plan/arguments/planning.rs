@@ -252,7 +252,7 @@ fn sweep_options(args: &Arguments) -> anyhow::Result<Option<SweepOptions>> {
         budget_ms,
         jobs: *jobs,
         states: *states,
-        first_start: args.options.first_start,
+        first_start: args.options.first_start == Some(true),
         has_guessed_nodes: args.nodes.is_none(),
     }))
 }

@@ -196,7 +196,7 @@ mod tests {
         ("budget", &["90", "2m"]),
         ("jobs", &["2"]),
         ("states", &["50"]),
-        ("first-start", &[""]),
+        ("first-start", &["", "false"]),
     ];
 
     /// Each option with a probability of one half.

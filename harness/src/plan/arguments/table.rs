@@ -153,7 +153,7 @@ impl Group for Options {
         adder.single("min-cases", &[RunOnly], min_cases, &other.min_cases);
         adder.single("only-situation", &[RunOnly], only_situation, &other.only_situation);
         adder.single("disk", &[StartedNodes], disk, &other.disk);
-        adder.flag("first-start", &[StartedNodes], first_start, other.first_start);
+        adder.switch("first-start", &[StartedNodes], first_start, other.first_start);
         adder.single("availability", &[RunOnly, RunSize, Operations], availability, &other.availability);
         adder.single("settle", &[], settle, &other.settle);
         adder.list("keys", &[Operations], keys, &other.keys);
@@ -265,7 +265,7 @@ impl Arguments {
     pub fn words(&self) -> Vec<String> {
         self.rendered(|Entry { name, form, .. }, value| match form {
             _ if *name == TARGET => value.to_owned(),
-            Form::Flag => format!("--{name}"),
+            Form::Flag if value.is_empty() => format!("--{name}"),
             _ => format!("--{name}={value}"),
         })
     }
@@ -274,7 +274,7 @@ impl Arguments {
     pub(crate) fn command_line(&self) -> String {
         let words = self.rendered(|Entry { name, form, .. }, value| match form {
             _ if *name == TARGET => format!(" {}", quoted(value)),
-            Form::Flag => format!(" --{name}"),
+            Form::Flag if value.is_empty() => format!(" --{name}"),
             // After a blank, a value with a dash would be taken for an option.
             Form::Single | Form::List if !value.starts_with('-') => format!(" --{name} {}", quoted(value)),
             _ => format!(" --{name}={}", quoted(value)),
@@ -325,7 +325,7 @@ pub(super) struct Entry {
     pub(super) name: &'static str,
     scopes: &'static [Scope],
     form: Form,
-    /// As they are typed. A flag that is set has one, which is empty.
+    /// As they are typed. A flag that is set has one, which is empty unless it turns the flag off.
     values: Vec<String>,
     /// Whether the layer to which it would be added sets the option.
     is_set_already: bool,
@@ -357,6 +357,14 @@ impl Adder<'_> {
         let values = Vec::from_iter(other.then(String::new));
         if self.wants(&Entry { name, scopes, form: Form::Flag, values, is_set_already: *own }) {
             *own = true;
+        }
+    }
+
+    /// A flag that `=false` turns off, which differs from leaving it out.
+    fn switch(&mut self, name: &'static str, scopes: Scopes, own: &mut Option<bool>, other: Option<bool>) {
+        let values = Vec::from_iter(other.map(|is_on| if is_on { String::new() } else { is_on.to_string() }));
+        if self.wants(&Entry { name, scopes, form: Form::Flag, values, is_set_already: own.is_some() }) {
+            *own = other;
         }
     }
 
@@ -456,6 +464,7 @@ mod tests {
             let name = option.get_long();
             let form = match option.get_action() {
                 clap::ArgAction::SetTrue => Form::Flag,
+                clap::ArgAction::Set if option.is_require_equals_set() => Form::Flag,
                 clap::ArgAction::Set => Form::Single,
                 _ if option.get_value_delimiter().is_some() => Form::List,
                 _ => Form::Repeated,
