@@ -5,9 +5,9 @@ use std::fs;
 use std::process::Command;
 
 use checker::RunOutcome;
-use checker::incident::{Doubt, Excuse, Standing};
 use formats::crash_test::{CrashFinding, Cut, Stop, Sweep};
 use internal::crash::{Call, Crash, Survival};
+use judge::incident::{Doubt, Excuse, Standing};
 
 use crate::common::{Folder, assert_has, ended, has};
 use crate::machine::{CLIENT, Machine, Rights};

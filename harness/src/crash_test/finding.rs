@@ -5,10 +5,11 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use checker::incident::Standing;
 use formats::crash_test::{CrashFinding, Cut, Program, Stop};
 use history::{Event, HistoryWriter, NodeId, RunPaths};
 use internal::crash::{FileOperation, Survival};
+use judge::incident::{Doubt, Standing};
+use judge::seen::unseen_sync::UndoneSync;
 use machine::disk::tree;
 
 use super::failure::{Failure, Key};
@@ -16,21 +17,15 @@ use super::job::Job;
 use super::recording::Recorded;
 use super::trial::{Case, Evidence};
 use crate::cluster::reach::OWN_ENTRIES;
-use crate::judge::crash_state::Circumstances;
+use crate::judge::crash_state::{Circumstances, Retry};
 use crate::recorder::header;
 use crate::{digest, files};
 
 /// The kept end of each log.
 const LOG_BYTES: u64 = 1 << 20;
 
-/// What a second try of a state has shown.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Retry {
-    NotYet,
-    Failed,
-    /// A recording cannot be repeated.
-    Impossible,
-}
+const ADVICE_ON_FIRST_START: &str = "No write had been acknowledged yet. If the server may need an operator after such a crash, add \
+    `--first-start=false`, also possible in `options` of [crashes]. `--first-start` makes this a violation.";
 
 /// Where a failure was seen.
 #[derive(Clone, Copy)]
@@ -140,8 +135,7 @@ impl Job<'_> {
         let finding = self.finding(origin, evidence, failure, retry)?;
         self.write_start_script(&first_nodes, finding.program.as_ref())?;
         let name = finding.anomaly.name().to_owned();
-        let is_violation =
-            evidence.circumstances.standing(failure.proof, finding.was_repeated) == Standing::Violation;
+        let is_violation = finding.standing == Standing::Violation;
         {
             // The lock also keeps other jobs away from the directory.
             let mut tally = shared.tally.lock();
@@ -220,9 +214,14 @@ impl Job<'_> {
         let second =
             second_crash.map(|crash| format!(", a start with some writes, and then {}", crash.description()));
 
-        let standing = circumstances.standing(failure.proof, retry == Retry::Failed);
-        let changed_by_set_up = self.changed_by_set_up().filter(|_| standing == Circumstances::LACKS_SET_UP);
-        let advice = changed_by_set_up.as_deref().map(advice_on_set_up);
+        let standing = failure.standing(*circumstances, retry);
+        let changed_by_set_up =
+            self.changed_by_set_up().filter(|_| standing == Standing::Doubt(Doubt::Untested));
+        let advice = match standing {
+            Standing::Doubt(Doubt::FirstStart) => Some(ADVICE_ON_FIRST_START.to_owned()),
+            Standing::Doubt(Doubt::UnseenSync) => failure.undone_sync.as_ref().map(UndoneSync::sentence),
+            _ => changed_by_set_up.as_deref().map(advice_on_set_up),
+        };
 
         Ok(CrashFinding {
             directory: String::new(),
@@ -235,7 +234,7 @@ impl Job<'_> {
             circumstances: format!(
                 "This happened {first}{}.{}",
                 second.unwrap_or_default(),
-                advice.unwrap_or_default()
+                advice.map(|advice| format!(" {advice}")).unwrap_or_default()
             ),
             program: cut.as_ref().and_then(|cut| self.other_program(&cut.node)),
             cut,
@@ -248,10 +247,10 @@ impl Job<'_> {
     }
 }
 
-/// Sentences on a file that a repeated set-up has changed, after a blank.
+/// Sentences on a file that a repeated set-up has changed.
 fn advice_on_set_up(file: &str) -> String {
     format!(
-        " Before that, a repeated set-up (`init`) had changed `{}`, which a crash state does not set back. Keep that file \
+        "Before that, a repeated set-up (`init`) had changed `{}`, which a crash state does not set back. Keep that file \
          in {{state}}, or name it in `scratch` if no start needs it.",
         file.escape_debug()
     )

@@ -2,20 +2,20 @@
 //! and the state of the test machine. This file adds no rule; it only notes how each incident has shown itself.
 
 use anyhow::bail;
-use checker::incident::{Incident, Standing};
-use checker::{
-    Anomaly, Budget, CheckOutcome, CheckResult, Finding, RunOutcome, Verdict, assertions, run_health,
-};
+use checker::{Anomaly, Budget, CheckOutcome, CheckResult, Finding, RunOutcome, Verdict, assertions};
 use history::assertions::Entry;
 use history::operation::Pairing;
-use history::{Caveat, Event, Nanos, NodeId, RunEntry, RunEvent};
+use history::{Caveat, Event, Nanos, NodeId, Operations, RunEntry, RunEvent};
 use internal::lists::Order;
+use judge::incident::{Incident, Standing};
+use judge::seen::unseen_sync::UndoneSync;
+use judge::{Sign, run_health};
 use machine::guardian::{ExitClass, ExitStatus};
 use machine::shortage;
 
 use super::failure::{Failure, Halt, Setback};
 use super::job::Job;
-use crate::judge::crash_state::Proof;
+use crate::judge::crash_state::{Circumstances, Proof, Retry};
 use crate::judge::crash_test::only_reports;
 use crate::judge::{FinalState, Observed};
 use crate::logs::{self, Quote, cause};
@@ -45,6 +45,8 @@ pub(super) struct NodeRecord {
     events: Vec<RunEvent>,
     /// The starts and exits with their circumstances.
     entries: Vec<RunEntry>,
+    /// They are kept apart, because a failure after one needs its anomaly, which only a violation has.
+    undone_syncs: Vec<UndoneSync>,
     pub(super) caveats: Vec<Caveat>,
     /// Sentences on logs that could not be searched.
     pub(super) problems: Vec<String>,
@@ -99,6 +101,33 @@ impl NodeRecord {
         })
     }
 
+    /// A wrong result gets a proof that no such loss explains, if it has one among the `anomalies`.
+    fn add_undone_sync(
+        &self,
+        failure: &mut Failure,
+        incident: &Incident,
+        anomalies: &[Anomaly],
+        operations: &Operations,
+    ) {
+        let losses = || self.undone_syncs.iter();
+        if failure.proof != Proof::Response {
+            let time = incident.first().map_or(Nanos(u64::MAX), |first| first.to);
+            let explains = |loss: &&UndoneSync| loss.explains_outage(failure.node.as_ref(), time, operations);
+            failure.undone_sync = losses().find(explains).cloned();
+            return;
+        }
+
+        let loss_of = |anomaly: &Anomaly| losses().find(|loss| loss.explains_result(anomaly, operations));
+        let Some(loss) = loss_of(&failure.anomaly) else { return };
+
+        let is_alike =
+            |other: &&Anomaly| other.kind == failure.anomaly.kind && other.title == failure.anomaly.title;
+        match anomalies.iter().filter(is_alike).find(|other| loss_of(other).is_none()) {
+            Some(unexplained) => failure.anomaly = unexplained.clone(),
+            None => failure.undone_sync = Some(loss.clone()),
+        }
+    }
+
     fn last_line_of(&self, wanted: Option<&NodeId>) -> Option<&str> {
         self.events.iter().rev().find_map(|event| match event {
             RunEvent::ForbiddenLog { node, text, .. } if Some(node) == wanted => Some(&**text),
@@ -112,7 +141,14 @@ impl Job<'_> {
     pub(super) async fn observe(&self, period: Period, halt: Option<&Halt>) -> anyhow::Result<NodeRecord> {
         let now = self.sink.now();
         let found = self.cluster.logs.search_present(&self.cluster.processes, now)?;
-        let entries = self.process_entries(period.began, now).await;
+        let mut entries = self.process_entries(period.began, now).await;
+        let mut undone_syncs = UndoneSync::all(&entries);
+        for UndoneSync { called, started, .. } in &mut undone_syncs {
+            *called = period.place(*called);
+            *started = period.shift(*started);
+        }
+        entries.iter_mut().for_each(|entry| entry.undone_sync = None);
+
         let mut events = RunEntry::events(&entries);
         events.extend(found.events);
 
@@ -133,7 +169,7 @@ impl Job<'_> {
         self.machine.set_no_space(found.no_space);
         caveats.extend(self.machine_failures());
 
-        for event in &mut events {
+        for event in events.iter_mut().chain(entries.iter_mut().map(|entry| &mut entry.event)) {
             if let RunEvent::Started { time, .. }
             | RunEvent::Exited { time, .. }
             | RunEvent::ForbiddenLog { time, .. }
@@ -148,6 +184,7 @@ impl Job<'_> {
         Ok(NodeRecord {
             events,
             entries,
+            undone_syncs,
             caveats,
             problems: found.problems,
             assertions: self.assertions(period)?,
@@ -230,7 +267,7 @@ impl Job<'_> {
         // Links that lack descriptors may have kept data from the node that was read.
         let final_state = if shortage::first().is_some() { FinalState::Incomplete } else { final_state };
 
-        let (verdict, incidents) = self.verdict(history, final_state, &nodes)?;
+        let (verdict, incidents, operations) = self.verdict(history, final_state, &nodes)?;
         if verdict.outcome == RunOutcome::Infrastructure {
             bail!(verdict.reason);
         }
@@ -241,11 +278,17 @@ impl Job<'_> {
             let Some(anomaly) = shown.or(verdict.anomalies.first()) else { continue };
 
             let is_explained = incident.node.as_ref().is_some_and(|node| !unexplained.contains(node));
-            failures.push(self.describe(incident, anomaly, &nodes, halt, is_explained));
+            let mut failure = self.describe(incident, anomaly, &nodes, halt, is_explained);
+            nodes.add_undone_sync(&mut failure, incident, &verdict.anomalies, &operations);
+            failures.push(failure);
         }
         self.passed_over.replace(failures.extract_if(.., |failure| self.goes_on_beside(failure)).collect());
-        self.excused
-            .replace(incidents.into_iter().filter(|incident| incident.standing.is_excused()).collect());
+        let is_noted = |incident: &Incident| match incident.standing {
+            Standing::Violation => false,
+            Standing::Doubt(why) => why.has_symptom(),
+            Standing::Excused(_) => true,
+        };
+        self.excused.replace(incidents.into_iter().filter(is_noted).collect());
 
         let mut checks = verdict.checks;
         checks.retain(|check| !run_health::NAMES.contains(&&*check.name));
@@ -280,7 +323,7 @@ impl Job<'_> {
                     Some(Halt::Exit { has_served: false, .. }) => {
                         Proof::Exit { is_bug: is_explained || is_signal }
                     }
-                    _ => Proof::Node,
+                    _ => Proof::Node(Sign::Exit),
                 };
 
                 let mut crash = failure(proof, nodes.last_line_of(node).unwrap_or(status));
@@ -300,15 +343,25 @@ impl Job<'_> {
             }
             (kind, ..) if is_of_node(kind) || incident.symptom.is_unlisted() => {
                 let line = nodes.last_line_of(node).unwrap_or_default();
-                Failure { message: incident.symptom.name.clone(), ..failure(Proof::Node, line) }
+                let sign = match kind {
+                    "crash" => Sign::Exit,
+                    _ if assertions::covers(assertions::FAILED, kind) => Sign::BrokenInvariant,
+                    _ => Sign::ForbiddenLine,
+                };
+                Failure { message: incident.symptom.name.clone(), ..failure(Proof::Node(sign), line) }
             }
             _ => Failure { quote: String::new(), ..failure(Proof::Response, anomaly.name()) },
         }
     }
 
-    /// Adds what the last judgement has excused to the tally. Its times are not those of the run's recording.
-    pub(super) fn note_excused(&self) {
-        for incident in self.excused.take() {
+    /// Adds the excused failures and the panics of the last judgement to the tally. Their times are not those of the run's recording.
+    pub(super) fn note_excused(&self, circumstances: Circumstances) {
+        let of_panic = circumstances.standing(Proof::Node(Sign::Panic), Retry::NotYet);
+
+        for mut incident in self.excused.take() {
+            if incident.standing == Sign::Panic.standing() {
+                incident.standing = of_panic;
+            }
             self.shared.tally.lock().note(Incident { occurrences: Vec::new(), ..incident });
         }
     }
@@ -324,7 +377,7 @@ impl Job<'_> {
         history: &[Event],
         final_state: FinalState,
         nodes: &NodeRecord,
-    ) -> anyhow::Result<(Verdict, Vec<Incident>)> {
+    ) -> anyhow::Result<(Verdict, Vec<Incident>, Operations)> {
         let mut pairing = Pairing::default();
         for (index, event) in (0..).zip(history) {
             pairing.push(Event { index, ..event.clone() })?;
@@ -332,7 +385,7 @@ impl Job<'_> {
 
         let mut observed = Observed::new(
             pairing.finish(None),
-            &nodes.entries,
+            nodes.entries.clone(),
             nodes.events.clone(),
             nodes.caveats.clone(),
             final_state,
@@ -341,7 +394,7 @@ impl Job<'_> {
         observed.data = self.cluster.data.get().map(|varied| varied.data.clone());
         let crate::judge::RunVerdict { verdict, incidents, .. } =
             self.judge.judge(&observed, &Budget::default());
-        Ok((verdict, incidents))
+        Ok((verdict, incidents, observed.history.operations))
     }
 
     /// The line of a node's logs that says why it has exited.

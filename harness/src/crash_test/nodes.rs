@@ -121,8 +121,8 @@ impl<'a> Nodes<'a> {
         }
 
         cluster.nodes.iter().for_each(|node| cluster.processes.begin_crash(node));
-        // A command that hangs decides nothing. But with `--first-start`, a slow one must not be cut off.
-        let is_quick = self.is_quick && !self.circumstances.counts_first_start;
+        // A slow command may be cut off only if the failure that follows would be accepted.
+        let is_quick = self.is_quick && self.circumstances.counts_first_start == Some(false);
         let limit = if is_quick { self.limit.min(self.job.quick_limit.get()) } else { self.limit };
         let set_up = timeout(limit + usual_time, Box::pin(cluster.initialize_again()));
         let set_up = self.job.watching_set_up(set_up).await;
@@ -167,7 +167,10 @@ impl<'a> Nodes<'a> {
 
     pub(super) async fn retry_or(&mut self, wait: &mut Wait, halt: Halt) -> Result<(), Setback> {
         let may_lack_set_up = self.job.changed_by_set_up().is_some();
-        let circumstances = Circumstances { may_lack_set_up, ..self.circumstances };
+        let has_undone_sync =
+            |node| self.job.cluster.processes.disk(node).is_some_and(|disk| disk.undone_sync().is_some());
+        let follows_sync = self.starting.iter().any(has_undone_sync);
+        let circumstances = Circumstances { may_lack_set_up, follows_sync, ..self.circumstances };
         let gives_up = self.gives_up(wait, &Key::new(circumstances, Proof::Silence, halt.symptom()));
         let goes_on = !gives_up && wait.goes_on().await;
         self.longest_wait = self.longest_wait.max(wait.began.elapsed());

@@ -16,12 +16,13 @@ use tokio::time::timeout;
 
 use super::cut_history;
 use super::failure::Failure;
-use super::finding::{Origin, Retry};
+use super::finding::Origin;
 use super::job::Job;
 use super::judging::{NodeRecord, Period};
 use super::steps::{Restart, Steps};
 use crate::files;
 use crate::judge::FinalState;
+use crate::judge::crash_state::{Circumstances, Retry};
 use crate::load::Load;
 use crate::load::final_reads::follower_refusals;
 use crate::load::limits::FoundLimits;
@@ -268,14 +269,13 @@ impl Job<'_> {
 
         // A recording has no final reads.
         let judgement = self.judge(&recorded.history, FinalState::Incomplete, nodes, None)?;
-        self.note_excused();
+        self.note_excused(Circumstances::default());
         failures.extend(judgement.failures);
         if failures.is_empty() {
             return Ok(obstacle.is_none());
         }
 
         let mut evidence = self.evidence(failures, recorded.history.clone())?;
-        evidence.circumstances.is_recording = true;
         evidence.circumstances.may_lack_set_up = self.may_lack_set_up(&evidence.failures);
 
         // A failure that each recording has would otherwise prolong the sweep each time.

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use checker::incident::{Doubt, Excuse, Incident, Incidents, Standing};
 use checker::symptom::Symptom;
 use formats::crash_test::{CrashFinding, CrashTally, Sweep};
-use formats::requirement::Requirement;
 use internal::crash::Crash;
 use internal::lists::Order;
 use internal::text::count;
+use judge::incident::{Doubt, Excuse, Incident, Incidents, Standing};
+use judge::requirement::Requirement;
 use machine::disk::recording::Class;
 
 use super::budget::Waits;
@@ -279,10 +279,12 @@ impl Tally {
         self.investigated.retain(|other| other != key);
     }
 
-    /// Notes that a failure was tried again, and has not recurred.
-    pub(super) fn set_tried(&mut self, key: &Key) {
-        if let Some(position) = self.position(key) {
-            self.findings[position].1.is_untried = false;
+    /// Notes that a failure was tried again, has not recurred, and has this standing for that.
+    pub(super) fn set_tried(&mut self, key: &Key, standing: Standing) {
+        let mut findings = self.findings.iter_mut();
+        if let Some((_, finding)) = findings.find(|(known, finding)| known == key && finding.is_untried) {
+            finding.is_untried = false;
+            finding.standing = standing;
         }
     }
 

@@ -4,18 +4,18 @@
 
 use std::time::Duration;
 
-use checker::incident::{Excuse, Standing};
 use internal::crash::Crash;
+use judge::incident::{Excuse, Standing};
 use machine::disk::recording::CrashState;
 
 use super::POLL_PERIOD;
 use super::failure::{Failure, Key};
-use super::finding::{Origin, Retry};
+use super::finding::Origin;
 use super::job::Job;
 use super::recording::Recorded;
 use super::tally::{Claim, Strength};
 use super::trial::{Attempt, Case, Evidence, Mode, Outcome};
-use crate::judge::crash_state::{Circumstances, Proof};
+use crate::judge::crash_state::{Circumstances, Proof, Retry};
 use crate::load::stop::Reason;
 
 /// How often a failing start is repeated until it fails again.
@@ -199,7 +199,10 @@ impl Job<'_> {
             }
         }
 
-        self.shared.tally.lock().set_tried(&first_key);
+        self.shared
+            .tally
+            .lock()
+            .set_tried(&first_key, failure.standing(evidence.circumstances, Retry::Passed));
         self.shared.store()?;
         Ok(first_key)
     }

@@ -6,11 +6,11 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
-use checker::incident::{Excuse, Incident, Standing};
 use checker::symptom::Symptom;
 use history::{Event, Nanos, NodeId, Role, RunEvent};
 use internal::crash::Crash;
 use internal::lists::Order;
+use judge::incident::{Excuse, Incident, Standing};
 use machine::disk::recording::CrashState;
 use nemesis::{Cluster, Operation};
 use tempfile::TempDir;
@@ -21,7 +21,7 @@ use super::nodes::{Nodes, Wait};
 use super::pid_files::PidFiles;
 use super::recording::Recorded;
 use super::requests::{Position, Requests};
-use crate::judge::crash_state::{Circumstances, Proof};
+use crate::judge::crash_state::{Circumstances, Proof, Retry};
 
 /// A state, and the crash that follows its first start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,9 +102,9 @@ impl Evidence {
         self.second_start.is_some()
     }
 
-    /// That of one of its failures, as long as that has not happened again.
+    /// That of one of its failures, before a second try.
     pub(super) fn standing(&self, failure: &Failure) -> Standing {
-        self.circumstances.standing(failure.proof, false)
+        failure.standing(self.circumstances, Retry::NotYet)
     }
 
     /// Whether it says nothing about the state; see [`super::pid_files`].
@@ -277,7 +277,11 @@ impl<'a> Trial<'a> {
         nodes.is_trial = true;
         nodes.circumstances = Circumstances {
             is_first_start: recorded.disks.time(case.state.point) < recorded.first_write,
-            counts_first_start: job.shared.options.first_start,
+            counts_first_start: job.plan.options.first_start.or(job
+                .shared
+                .policy
+                .has_fragile_first_start
+                .then_some(false)),
             needs_strict_disk: !job.plan.promises(case.state.crash),
             allows_refusal: job.shared.policy.allows_torn_write_refusal,
             may_have_other_state: matches!(mode, Mode::Reading(_) | Mode::ExpectingLoss),
@@ -357,7 +361,7 @@ impl<'a> Trial<'a> {
     async fn end(&mut self, result: Result<(), Setback>) -> anyhow::Result<Vec<Failure>> {
         let period = self.requests.period;
         let failures = self.job.failures(result, period, self.requests.history().await).await?;
-        self.job.note_excused();
+        self.job.note_excused(self.nodes.circumstances);
         self.nodes.note_starvation();
 
         self.job.cluster.end_all().await?;
@@ -447,17 +451,23 @@ impl<'a> Trial<'a> {
 
         let incident = match served {
             Err(Setback::Halt(halt)) if !matches!(*halt, Halt::Exit { .. }) => {
-                let standing = circumstances.standing(Proof::Silence, false);
+                let standing = circumstances.standing(Proof::Silence, Retry::NotYet);
                 Incident::new(Symptom::of_kind(halt.symptom().0), standing, halt.sentence())
             }
             Err(Setback::Failures(failures))
                 if failures.iter().all(|failure| failure.proof.may_be_slow()) =>
             {
-                failures[0].incident(circumstances.standing(failures[0].proof, false))
+                failures[0].incident(failures[0].standing(circumstances, Retry::NotYet))
             }
             // A bare majority has not had all its time for missing data.
             Err(Setback::Failures(mut failures)) => {
-                failures.retain(|failure| !failure.proof.may_be_slow());
+                for late in failures.extract_if(.., |failure| failure.proof.may_be_slow()) {
+                    self.job
+                        .shared
+                        .tally
+                        .lock()
+                        .note(late.incident(late.standing(circumstances, Retry::NotYet)));
+                }
                 return Err(Setback::Failures(failures));
             }
             served => return served.map(|()| true),

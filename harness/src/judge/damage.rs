@@ -1,20 +1,27 @@
 //! Faults after which a node may lose acknowledged entries without being wrong.
 
-use history::{FaultPhase, RunEvent};
+use checker::Anomaly;
+use history::{FaultPhase, Nanos, RunEvent};
+use judge::{Fact, Seen, Sign};
 
 use crate::store::fault_name;
 
 /// Wiped data is not included, because such a node has to rejoin as a new member.
 const DAMAGING_KINDS: [&str; 2] = ["damage", "bit-flip"];
 
-/// Whether a fault corrupted stored data.
-pub(super) fn data_was_damaged(events: &[RunEvent]) -> bool {
-    events.iter().any(|event| match event {
-        RunEvent::Fault { kind, phase: FaultPhase::Injected, .. } => {
-            DAMAGING_KINDS.contains(&fault_name::kind(kind))
+/// When a fault first corrupted stored data.
+pub(super) fn first_damage(events: &[RunEvent]) -> Option<Nanos> {
+    events.iter().find_map(|event| match event {
+        RunEvent::Fault { time, kind, phase: FaultPhase::Injected, .. } => {
+            DAMAGING_KINDS.contains(&fault_name::kind(kind)).then_some(*time)
         }
-        _ => false,
+        _ => None,
     })
+}
+
+/// An anomaly of a check that follows such a fault.
+pub(super) fn after_damage(check: &str, anomaly: Anomaly) -> Seen {
+    Seen::of_anomaly(Sign::BrokenInvariant, check, anomaly).with([Fact::DamagedData])
 }
 
 #[cfg(test)]

@@ -4,13 +4,13 @@ use std::collections::HashSet;
 use std::path::{Component, Path};
 use std::slice;
 
-use checker::incident::{Doubt, Excuse, Standing};
 use checker::{Anomaly, Verdict};
 use formats::crash_test::{CrashFinding, Cut, Sweep};
 use formats::run::stored::read_finding_events;
 use history::{History, Nanos, NodeId, RunPaths, read_history};
 use internal::crash::Crash;
 use internal::lists::{Order, distinct};
+use judge::incident::{Doubt, Excuse, Standing};
 
 use super::stops;
 use crate::faults::Fault;
@@ -207,7 +207,18 @@ impl Section {
         let section = |anchor, heading, explanation| Self { anchor, heading, explanation };
         match standing {
             Standing::Violation => section("anomalies", "Violations", ""),
-            //NEW
+            Standing::Doubt(Doubt::FirstStart) => section(
+                "first-start-doubts",
+                "Doubts before the first acknowledged write",
+                "No acknowledged data was at risk, but the server did not recover from a crash during its first start. \
+                 `--first-start=false` accepts that, and `--first-start` makes it a violation.",
+            ),
+            Standing::Doubt(Doubt::UnseenSync) => section(
+                "unseen-sync",
+                "Losses after sync or syncfs",
+                "The simulated disk does not see these calls, so a real disk may have kept the data. They are not violations, but \
+                 the outcome cannot be valid.",
+            ),
             Standing::Doubt(_) => section(
                 "unconfirmed",
                 "Unconfirmed failures",

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use checker::RunOutcome;
-use checker::incident::Standing;
 use formats::crash_test::Sweep;
 use history::RunPaths;
 use internal::lists::distinct;
+use judge::incident::Standing;
 
 use super::entry::{self, Entry, Section};
 use super::file_operations;

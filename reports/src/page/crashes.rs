@@ -2,11 +2,11 @@
 
 use askama::Template;
 use checker::RunOutcome;
-use checker::incident::Standing;
 use formats::crash_test::Sweep;
 use history::RunPaths;
 use internal::crash::{FileOperation, Survival};
 use internal::lists::distinct;
+use judge::incident::Standing;
 
 use super::Page;
 use super::anomaly::{self, AnomalyView};
