@@ -33,7 +33,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::Context;
-use checker::raft_trace::raft_trace;
+use checker::raft_trace::with_forgotten;
 use checker::{Budget, Claim, Finding, Sightings, Verdict};
 use formats::run::{StoredVerdict, excused_exits, raft_traces};
 use history::{
@@ -46,7 +46,7 @@ use judge::{Decision, Ledger, ReasonParts, Remainder};
 use workloads::Workload;
 
 use self::criterion::workload;
-use self::damage::data_was_damaged;
+use self::damage::{after_damage, first_damage};
 use crate::store::{Record, redact, write_json};
 use crate::user_program;
 
@@ -241,12 +241,15 @@ fn load(
     recovery_hints.extend(not_recovered::lost_quorum(&record.info.nodes, &events));
     caveats.extend_from_slice(&recovery_hints);
 
-    let (of_terms, about_terms) = terms::check(&record.terms, data_was_damaged(&events));
+    let (of_terms, about_terms) = terms::check(&record.terms, first_damage(&events), &mut seen);
     caveats.extend(about_terms);
     let mut other_findings = Vec::new();
     if !unrecorded.ignores_traces {
-        let checked = check_traces(paths, &record.info, &events);
-        other_findings.extend(or_failure(checked, &mut events));
+        let checked = traces_with_forgotten(paths, &record.info, &events);
+        if let Some((finding, forgotten)) = or_failure(checked, &mut events) {
+            seen.extend(forgotten.into_iter().map(|anomaly| after_damage(&finding.result.name, anomaly)));
+            other_findings.push(finding);
+        }
     }
     other_findings.extend(of_terms);
     other_findings.extend(roles::other_replicas(&record.origin.roles, &entries));
@@ -280,16 +283,25 @@ pub fn check_traces(
     info: &RunInfo,
     events: &[RunEvent],
 ) -> anyhow::Result<Option<Finding>> {
+    Ok(traces_with_forgotten(paths, info, events)?.map(|(finding, _)| finding))
+}
+
+/// The same, and the promises that nodes have broken in a run with damaged data.
+fn traces_with_forgotten(
+    paths: &RunPaths,
+    info: &RunInfo,
+    events: &[RunEvent],
+) -> anyhow::Result<Option<(Finding, Vec<checker::Anomaly>)>> {
     let traces = raft_traces(paths, &info.nodes);
     if traces.is_empty() {
         return Ok(None);
     }
 
     let began = Instant::now();
-    let mut finding =
-        raft_trace(&traces, data_was_damaged(events)).context("cannot read the traces of the nodes")?;
+    let (mut finding, forgotten) = with_forgotten(&traces, first_damage(events).is_some())
+        .context("cannot read the traces of the nodes")?;
     finding.result.duration_ms = began.elapsed().as_micros().div_ceil(1000) as u64;
-    Ok(Some(finding))
+    Ok(Some((finding, forgotten)))
 }
 
 /// The claim of the run, unless its workload checks that anyway. Runs of a workload with a guarantee of its own may have recorded

@@ -25,6 +25,7 @@ use crate::harm::{self, Harms};
 use crate::incident::{Incident, Incidents, Standing};
 use crate::ledger::{Entry, Lack, State, Subject};
 use crate::requirement::Requirement;
+use crate::seen::unseen_sync::{self, UndoneSync};
 use crate::seen::{self, Judged, Proof};
 use crate::timeline::Circumstance;
 use crate::{
@@ -79,7 +80,11 @@ impl<'a> Case<'a> {
         all.extend(self.other_findings.iter().flat_map(|one| seen::checks::of_reports(one, evidence)));
         all.extend(seen::processes::all(evidence, timeline));
         all.extend(seen::examination::all(evidence));
-        all.into_iter().map(|seen| Judged::new(seen, timeline)).collect()
+
+        let losses = UndoneSync::all(evidence.entries);
+        let marked =
+            all.into_iter().map(|seen| unseen_sync::mark(seen, &losses, &evidence.history.operations));
+        marked.map(|seen| Judged::new(seen, timeline)).collect()
     }
 
     /// The results before any failure has a standing, in the order of the verdict's table. Each failure has its check among them.

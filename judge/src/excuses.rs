@@ -38,6 +38,26 @@ const OF_NODES: &[Sign] = &[Exit, FailedRestart, ForbiddenLine, ChildCrash, Chil
 /// What is not served. None of these is a wrong answer.
 const UNSERVED: &[Sign] = &[Outage, Silence, Refusal, MissingMember, FailedMigration, RefusedFunction];
 
+/// What a crash state can show.
+const OF_STATES: &[Sign] =
+    &[RefusedStart, Exit, ForbiddenLine, Panic, BrokenInvariant, Outage, WrongResult, MissingData];
+/// The same without a panic, which is a doubt anyway.
+const PROVEN_BY_STATES: &[Sign] =
+    &[RefusedStart, Exit, ForbiddenLine, BrokenInvariant, Outage, WrongResult, MissingData];
+/// What a loss of data can cause.
+pub(crate) const OF_LOSSES: &[Sign] = &[
+    RefusedStart,
+    Exit,
+    FailedRestart,
+    ForbiddenLine,
+    Outage,
+    Silence,
+    Refusal,
+    WrongResult,
+    MissingData,
+    FailedTest,
+];
+
 const fn row(
     fact: Fact,
     signs: &'static [Sign],
@@ -65,6 +85,8 @@ pub const TABLE: &[Row] = &[
         "the system, until such nodes are restarted, if the others could not have served without them"),
     row(Fact::Delay, &[ChildAbort], Covers::ItsNodes, Excused(Excuse::Watchdog),
         "all nodes that a fault has not ended, during it and for 35 s; the same after a stall of the machine"),
+    row(Fact::DamagedData, &[BrokenInvariant], Covers::Itself, Excused(Excuse::DamagedData),
+        "conflicts of terms after `damage` or `bit-flip`; forgotten terms, votes and entries in the traces of such a run"),
 
     // What the description accepts.
     row(Fact::AllowedLine, &[ForbiddenLine], Covers::Itself, Excused(Excuse::Allowed),
@@ -102,6 +124,30 @@ pub const TABLE: &[Row] = &[
     row(Fact::Backlog, &[WrongResult], Covers::Itself, Doubted(Doubt::Undecided),
         "the kinds of anomalies that were still becoming fewer at the final reads"),
 
+    // Crash states. A second try can prove a failure, but never excuses one.
+    row(Fact::PidTaken, &[RefusedStart], Covers::Itself, Excused(Excuse::PidTaken),
+        "a first start from a crash state, while another process had the number in one of its pid files"),
+    row(Fact::AllowedTornWrite, &[RefusedStart], Covers::Itself, Excused(Excuse::TornWrite),
+        "a state with a torn write that passes without its unsynced data, with `allow_torn_write_refusal`"),
+    row(Fact::BareMajority, &[Outage, MissingData], Covers::Itself, Excused(Excuse::BareMajority),
+        "a bare majority of a crash state, until the other nodes are started"),
+    row(Fact::AcceptedFirstStart, OF_STATES, Covers::Itself, Excused(Excuse::FirstStart),
+        "a crash state until its first acknowledged write, with `--first-start=false`"),
+    row(Fact::StrictDisk, OF_STATES, Covers::Itself, Excused(Excuse::StrictDisk),
+        "a state that only a strict disk leaves, without `--disk strict`"),
+    row(Fact::StarvedTrial, &[Outage, MissingData], Covers::Itself, Doubted(Doubt::Starved),
+        "a crash state with a wait that ended starved"),
+    row(Fact::SetBack, PROVEN_BY_STATES, Covers::Itself, Doubted(Doubt::Unconfirmed),
+        "a start from data that a crash test has set back, to look for state outside `{data}`"),
+    row(Fact::ChangedBySetUp, &[RefusedStart, Exit, ForbiddenLine, BrokenInvariant, Outage], Covers::Itself, Doubted(Doubt::Untested),
+        "a crash state that did not start or serve, after a repeated `init` had changed a file outside `{data}` and `{state}`"),
+    row(Fact::FirstStart, PROVEN_BY_STATES, Covers::Itself, Doubted(Doubt::FirstStart),
+        "a crash state until its first acknowledged write, without `--first-start`"),
+    row(Fact::NotTriedAgain, &[RefusedStart], Covers::Itself, Doubted(Doubt::Unconfirmed),
+        "a crash state that had no second try"),
+    row(Fact::PassedSecondTry, &[RefusedStart], Covers::Itself, Doubted(Doubt::NotRepeated),
+        "a crash state that did not fail in the same way again"),
+
     // Test commands.
     row(Fact::NoPassSinceHeal, &[FailedTest], Covers::Itself, Doubted(Doubt::NoAnswer),
         "an execution that could not tell, after a whole time to recover without a pass"),
@@ -125,6 +171,10 @@ pub const TABLE: &[Row] = &[
         "an execution in the time to recover, if a later one has passed"),
     row(Fact::Unconfirmed, &[FailedTest], Covers::Itself, Doubted(Doubt::Unconfirmed),
         "any other execution in that time, and one that shakedown ended early"),
+
+    // A limit of the simulated disk. It comes last, so that it takes no excuse away.
+    row(Fact::UnseenSync, OF_LOSSES, Covers::Itself, Doubted(Doubt::UnseenSync),
+        "after a power failure has undone changes from before a `sync` or `syncfs`: [what that loss can cause](../design/disks.md#sync-and-syncfs)"),
 ];
 
 impl Row {

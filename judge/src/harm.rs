@@ -147,7 +147,9 @@ impl<'a> Harm<'a> {
             | Sign::Refusal
             | Sign::MissingMember
             | Sign::UnansweredChange
+            | Sign::RefusedStart
             | Sign::WrongResult
+            | Sign::MissingData
             | Sign::BrokenInvariant
             | Sign::FailedMigration
             | Sign::RefusedFunction => None,

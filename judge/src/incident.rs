@@ -47,6 +47,8 @@ pub enum Excuse {
     NotStarted,
     #[strum(to_string = "the exploration chose more data than the system serves")]
     ChosenData,
+    #[strum(to_string = "a fault had corrupted stored data")]
+    DamagedData,
     #[strum(to_string = "only a disk less orderly than ext4 leaves this state")]
     StrictDisk,
     #[strum(to_string = "the crash came before the first acknowledged write")]
@@ -85,6 +87,10 @@ pub enum Doubt {
     Untested,
     #[strum(to_string = "other processes held the CPUs")]
     Starved,
+    #[strum(to_string = "the crash came before the first acknowledged write")]
+    FirstStart,
+    #[strum(to_string = "the server called `sync` or `syncfs`, which the simulated disk does not see")]
+    UnseenSync,
     #[strum(to_string = "neither `forbidden_log` nor `allowed_log` names the panic")]
     Panic,
 }
@@ -99,6 +105,8 @@ impl Doubt {
             | Self::Leftovers
             | Self::NoAnswer
             | Self::Unsteady
+            | Self::FirstStart
+            | Self::UnseenSync
             | Self::Panic => true,
             Self::NotStarted | Self::Undecided | Self::Untested | Self::Starved => false,
         }

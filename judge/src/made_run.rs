@@ -180,6 +180,8 @@ impl Run {
             }
             // These need a longer run, or its commands. The tests of their sources start from the evidence.
             Sign::UnansweredChange => self.seen.push(stated("recovery", "unavailable")),
+            Sign::RefusedStart => self.seen.push(stated("crash-states", "torn-write-refusal")),
+            Sign::MissingData => self.seen.push(stated("crash-states", "lost")),
             Sign::RefusedFunction => self.seen.push(stated("upgrade", "refused-function")),
             Sign::FailedTest => {
                 self.seen.push(Seen { proof: Proof::OfCheck, ..stated("commands", "command-failed:run") })

@@ -3,6 +3,7 @@
 pub(crate) mod checks;
 pub(crate) mod examination;
 pub(crate) mod processes;
+pub mod unseen_sync;
 pub(crate) mod upgrade;
 
 use checker::Anomaly;
@@ -20,6 +21,8 @@ pub enum Sign {
     /// A process of a node has ended by itself.
     Exit,
     FailedRestart,
+    /// A node has exited at its start from a crash state, without a signal or a forbidden line.
+    RefusedStart,
     ForbiddenLine,
     /// A child process has died of a memory or arithmetic error, and its node went on.
     ChildCrash,
@@ -40,6 +43,8 @@ pub enum Sign {
     FailedReplica,
     /// An anomaly of the history.
     WrongResult,
+    /// A crash state still lacked data at the end of the wait, in a workload whose data may come late.
+    MissingData,
     /// An anomaly in what the nodes report: traces, terms, assertions and messages.
     BrokenInvariant,
     FailedTest,
@@ -55,6 +60,7 @@ impl Sign {
             Self::Panic => Standing::Doubt(Doubt::Panic),
             Self::Exit
             | Self::FailedRestart
+            | Self::RefusedStart
             | Self::ForbiddenLine
             | Self::ChildCrash
             | Self::ChildAbort
@@ -65,6 +71,7 @@ impl Sign {
             | Self::UnansweredChange
             | Self::FailedReplica
             | Self::WrongResult
+            | Self::MissingData
             | Self::BrokenInvariant
             | Self::FailedTest
             | Self::FailedMigration

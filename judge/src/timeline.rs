@@ -53,6 +53,30 @@ pub enum Fact {
     LongOutage,
     /// The check had reported such anomalies less and less often, until the time to settle was over.
     Backlog,
+    /// A fault had corrupted stored data, so that a node may have forgotten its term, its vote or its entries.
+    DamagedData,
+    /// See [`crate::seen::unseen_sync`].
+    UnseenSync,
+    /// Another process had the number in a pid file of the crash state.
+    PidTaken,
+    /// The state has a torn write and passes without its unsynced data, and the description has `allow_torn_write_refusal`.
+    AllowedTornWrite,
+    /// The other nodes had not been started yet.
+    BareMajority,
+    /// No write had been acknowledged, neither before the crash nor in the trial, and `--first-start` was not given.
+    FirstStart,
+    /// The same with `--first-start=false`.
+    AcceptedFirstStart,
+    /// Only a strict disk leaves the state, and the user has not asked for one.
+    StrictDisk,
+    /// A wait of the trial ended while other processes held the CPUs.
+    StarvedTrial,
+    /// The trial has set `{data}` back to an earlier time, to see whether the server has state elsewhere.
+    SetBack,
+    /// A repeated set-up had changed a file that no state sets back.
+    ChangedBySetUp,
+    NotTriedAgain,
+    PassedSecondTry,
     ActiveFault,
     NotServing,
     BrokenConnection,

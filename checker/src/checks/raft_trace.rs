@@ -204,13 +204,19 @@ impl Trace {
 /// # Errors
 /// When a trace cannot be read.
 pub fn raft_trace(traces: &[Trace], damaged: bool) -> io::Result<Finding> {
-    let (located, read) = Judge::of(traces, damaged)?;
+    with_forgotten(traces, damaged).map(|(finding, _)| finding)
+}
+
+/// The same, and the broken promises that `damaged` has kept out of the finding.
+#[doc(hidden)]
+pub fn with_forgotten(traces: &[Trace], damaged: bool) -> io::Result<(Finding, Vec<Anomaly>)> {
+    let (located, forgotten, read) = Judge::of(traces, damaged)?;
     let anomalies = located.into_iter().map(|located| located.anomaly).collect();
     let examined = read.iter().map(|lines| lines.events).sum();
     let unreadable = traces.iter().zip(&read).find_map(|(trace, lines)| Some((trace, lines.unreadable?)));
     let doubt = unreadable.map(|(trace, line)| format!("{}:{line} cannot be read", file(&trace.node.0)));
     let remark = damaged.then(|| "data was damaged on purpose, so lost promises were not checked".to_owned());
-    Ok(Finding::new(NAME, examined, anomalies, doubt).with_remark(remark))
+    Ok((Finding::new(NAME, examined, anomalies, doubt).with_remark(remark), forgotten))
 }
 
 /// The anomalies that [`raft_trace`] finds without `damaged`, with the events that prove them.
@@ -218,7 +224,7 @@ pub fn raft_trace(traces: &[Trace], damaged: bool) -> io::Result<Finding> {
 /// # Errors
 /// When a trace cannot be read.
 pub fn locate(traces: &[Trace]) -> io::Result<Vec<Located>> {
-    Judge::of(traces, false).map(|(located, _)| located)
+    Judge::of(traces, false).map(|(located, ..)| located)
 }
 
 fn file(node: &str) -> String {

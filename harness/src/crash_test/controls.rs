@@ -112,7 +112,7 @@ impl Job<'_> {
             return Ok(false);
         };
 
-        evidence.failures.retain(|failure| matches!(failure.proof, Proof::Node | Proof::Exit { .. }));
+        evidence.failures.retain(|failure| matches!(failure.proof, Proof::Node(_) | Proof::Exit { .. }));
         self.keep_others(recorded, case, &evidence, None).await?;
         Ok(true)
     }

@@ -8,9 +8,11 @@ use checker::symptom::Symptom;
 use history::NodeId;
 use internal::text::shortened;
 use judge::incident::{Incident, Standing};
+use judge::seen::unseen_sync::UndoneSync;
 use machine::disk::recording::without_numbers;
 
-use crate::judge::crash_state::{Circumstances, Proof};
+use crate::judge::crash_state::{Circumstances, Proof, Retry};
+use crate::judge::crash_test::only_reports;
 
 const REFUSAL_KIND: &str = "torn-write-refusal";
 const ERROR_CHARS: usize = 300;
@@ -108,7 +110,7 @@ pub(super) struct Key {
 impl Key {
     pub(super) fn new(circumstances: Circumstances, proof: Proof, (kind, message): (&str, String)) -> Self {
         Self {
-            standing: circumstances.standing(proof, true),
+            standing: circumstances.standing(proof, Retry::Failed),
             is_first_start: circumstances.is_first_start,
             kind: kind.to_owned(),
             message,
@@ -138,6 +140,8 @@ pub(super) struct Failure {
     pub(super) message: String,
     /// The same as it was said.
     pub(super) quote: String,
+    /// A loss that can have caused it.
+    pub(super) undone_sync: Option<UndoneSync>,
 }
 
 impl Failure {
@@ -149,16 +153,30 @@ impl Failure {
             node: incident.node.clone(),
             message: without_paths(message),
             quote: message.to_owned(),
+            undone_sync: None,
         }
     }
 
     pub(super) fn key(&self, circumstances: Circumstances) -> Key {
-        Key::new(circumstances, self.proof, (&self.anomaly.kind, self.message.clone()))
+        Key::new(self.with_own(circumstances), self.proof, (&self.anomaly.kind, self.message.clone()))
+    }
+
+    pub(super) fn standing(&self, circumstances: Circumstances, retry: Retry) -> Standing {
+        self.with_own(circumstances).standing(self.proof, retry)
+    }
+
+    fn with_own(&self, of_trial: Circumstances) -> Circumstances {
+        Circumstances { follows_sync: self.undone_sync.is_some(), ..of_trial }
     }
 
     pub(super) fn incident(&self, standing: Standing) -> Incident {
         let symptom = Symptom { name: self.name.clone(), ..Symptom::of(&self.anomaly) };
         Incident::new(symptom, standing, self.anomaly.explanation.clone()).on(self.node.as_ref())
+    }
+
+    /// Whether a node did not start or serve.
+    pub(super) fn is_outage(&self) -> bool {
+        !self.proof.is_about_data() && !only_reports(&self.anomaly.kind)
     }
 
     /// The last words of a process, and the last error of a client, can be others each time.

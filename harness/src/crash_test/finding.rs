@@ -5,10 +5,11 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use formats::crash_test::{CrashFinding, Cut, Program};
+use formats::crash_test::{CrashFinding, Cut, Program, Stop};
 use history::{Event, HistoryWriter, NodeId, RunPaths};
 use internal::crash::{FileOperation, Survival};
 use judge::incident::{Doubt, Standing};
+use judge::seen::unseen_sync::UndoneSync;
 use machine::disk::tree;
 
 use super::failure::{Failure, Key};
@@ -16,20 +17,22 @@ use super::job::Job;
 use super::recording::Recorded;
 use super::trial::{Case, Evidence};
 use crate::cluster::reach::OWN_ENTRIES;
-use crate::judge::crash_state::Circumstances;
+use crate::judge::crash_state::{Circumstances, Retry};
 use crate::recorder::header;
 use crate::{digest, files};
 
 /// The kept end of each log.
 const LOG_BYTES: u64 = 1 << 20;
 
-/// What a second try of a state has shown.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Retry {
-    NotYet,
-    Failed,
-    /// A recording cannot be repeated.
-    Impossible,
+const ADVICE_ON_FIRST_START: &str = "No write had been acknowledged yet. If the server may need an operator after such a crash, add \
+    `--first-start=false`, also possible in `options` of [crashes]. `--first-start` makes this a violation.";
+
+/// Where a failure was seen.
+#[derive(Clone, Copy)]
+pub(super) enum Origin<'a> {
+    /// With the stop of its orderly restart, if the failure follows that.
+    Recording(Option<Stop>),
+    Trial(&'a Recorded, Case),
 }
 
 impl Job<'_> {
@@ -112,11 +115,11 @@ impl Job<'_> {
         write().with_context(|| format!("cannot write {}", path.display()))
     }
 
-    /// Completes what [`Self::copy_nodes`] has begun. Without a case, the recording itself has failed.
+    /// Completes what [`Self::copy_nodes`] has begun.
     pub(super) fn keep_finding(
         &self,
         key: &Key,
-        case: Option<(&Recorded, Case)>,
+        origin: Origin<'_>,
         evidence: &Evidence,
         failure: &Failure,
         retry: Retry,
@@ -129,11 +132,10 @@ impl Job<'_> {
         self.write_history(&draft.history_plain(), &evidence.history)?;
         evidence.logs.iter().try_for_each(|(path, text)| files::write(&draft.dir.join(path), text))?;
 
-        let finding = self.finding(case, evidence, failure, retry)?;
+        let finding = self.finding(origin, evidence, failure, retry)?;
         self.write_start_script(&first_nodes, finding.program.as_ref())?;
         let name = finding.anomaly.name().to_owned();
-        let is_violation =
-            evidence.circumstances.standing(failure.proof, finding.was_repeated) == Standing::Violation;
+        let is_violation = finding.standing == Standing::Violation;
         {
             // The lock also keeps other jobs away from the directory.
             let mut tally = shared.tally.lock();
@@ -173,23 +175,27 @@ impl Job<'_> {
 
     fn finding(
         &self,
-        case: Option<(&Recorded, Case)>,
+        origin: Origin<'_>,
         evidence: &Evidence,
         failure: &Failure,
         retry: Retry,
     ) -> anyhow::Result<CrashFinding> {
         let Evidence { circumstances, second_start, .. } = evidence;
 
+        let (case, stop) = match origin {
+            Origin::Recording(stop) => (None, stop),
+            Origin::Trial(recorded, case) => {
+                let is_after_stop = case.is_control && !circumstances.may_have_other_state;
+                (Some((recorded, case)), is_after_stop.then_some(recorded.stop))
+            }
+        };
+
         let crashed = case.filter(|(_, case)| !case.is_control);
         let cut =
             crashed.map(|(recorded, case)| self.cut(recorded, case.state, evidence, failure)).transpose()?;
         let second_crash = case.filter(|_| second_start.is_some()).map(|(_, case)| case.second_crash);
 
-        let is_after_stop = cut.is_none() && !circumstances.may_have_other_state;
-        let has_died_of_stop_signal =
-            is_after_stop && case.is_some_and(|(recorded, _)| recorded.has_died_of_stop_signal);
-
-        let first = match (&cut, case) {
+        let first = match (&cut, stop) {
             (Some(cut), _) => {
                 format!(
                     "after {}{} (step of the recording: {})",
@@ -198,35 +204,37 @@ impl Job<'_> {
                     cut.step
                 )
             }
-            (None, Some(_)) if circumstances.may_have_other_state => {
-                "with {data} set back to an earlier state".to_owned()
+            (None, Some(stop @ Stop::DiedOfSignal)) => {
+                format!("after {} (without a handler, that is like a kill)", stop.description())
             }
-            (None, Some(_)) if has_died_of_stop_signal => {
-                "after the server died of its stop signal (without a handler, that is like a kill)".to_owned()
-            }
-            (None, Some(_)) => "after an orderly stop".to_owned(),
+            (None, Some(stop)) => format!("after {}", stop.description()),
+            (None, None) if case.is_some() => "with {data} set back to an earlier state".to_owned(),
             (None, None) => "during the recording".to_owned(),
         };
         let second =
             second_crash.map(|crash| format!(", a start with some writes, and then {}", crash.description()));
 
-        let standing = circumstances.standing(failure.proof, retry == Retry::Failed);
-        let changed_by_set_up = self.changed_by_set_up().filter(|_| standing == Circumstances::LACKS_SET_UP);
-        let advice = changed_by_set_up.as_deref().map(advice_on_set_up);
+        let standing = failure.standing(*circumstances, retry);
+        let changed_by_set_up =
+            self.changed_by_set_up().filter(|_| standing == Standing::Doubt(Doubt::Untested));
+        let advice = match standing {
+            Standing::Doubt(Doubt::FirstStart) => Some(ADVICE_ON_FIRST_START.to_owned()),
+            Standing::Doubt(Doubt::UnseenSync) => failure.undone_sync.as_ref().map(UndoneSync::sentence),
+            _ => changed_by_set_up.as_deref().map(advice_on_set_up),
+        };
 
         Ok(CrashFinding {
             directory: String::new(),
-            standing: standing.into(),
-            was_starved: standing == Standing::Doubt(Doubt::Starved),
+            standing,
             changed_by_set_up,
-            has_died_of_stop_signal,
+            stop,
             anomaly: failure.anomaly.clone(),
             name: failure.name.clone(),
             node: failure.node.clone(),
             circumstances: format!(
                 "This happened {first}{}.{}",
                 second.unwrap_or_default(),
-                advice.unwrap_or_default()
+                advice.map(|advice| format!(" {advice}")).unwrap_or_default()
             ),
             program: cut.as_ref().and_then(|cut| self.other_program(&cut.node)),
             cut,
@@ -239,10 +247,10 @@ impl Job<'_> {
     }
 }
 
-/// Sentences on a file that a repeated set-up has changed, after a blank.
+/// Sentences on a file that a repeated set-up has changed.
 fn advice_on_set_up(file: &str) -> String {
     format!(
-        " Before that, a repeated set-up (`init`) had changed `{}`, which a crash state does not set back. Keep that file \
+        "Before that, a repeated set-up (`init`) had changed `{}`, which a crash state does not set back. Keep that file \
          in {{state}}, or name it in `scratch` if no start needs it.",
         file.escape_debug()
     )

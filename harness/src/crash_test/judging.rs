@@ -3,20 +3,20 @@
 
 use anyhow::bail;
 use checker::symptom::quoted_line;
-use checker::verdict::LOST_WRITE;
 use checker::{Anomaly, Budget, CheckOutcome, CheckResult, Finding, RunOutcome, Verdict, assertions};
 use history::assertions::Entry;
 use history::operation::Pairing;
-use history::{Caveat, Event, Nanos, NodeId, RunEntry, RunEvent};
+use history::{Caveat, Event, Nanos, NodeId, Operations, RunEntry, RunEvent};
 use internal::lists::Order;
 use judge::incident::{Incident, Standing};
-use judge::run_health;
+use judge::seen::unseen_sync::UndoneSync;
+use judge::{Sign, run_health};
 use machine::guardian::{ExitClass, ExitStatus};
 use machine::shortage;
 
 use super::failure::{Failure, Halt, Setback};
 use super::job::Job;
-use crate::judge::crash_state::Proof;
+use crate::judge::crash_state::{Circumstances, Proof, Retry};
 use crate::judge::crash_test::only_reports;
 use crate::judge::{FinalState, Observed};
 use crate::logs::Quote;
@@ -33,6 +33,11 @@ impl Period {
     pub(super) fn shift(self, time: Nanos) -> Nanos {
         time - self.began + self.resumed
     }
+
+    /// The same for a time that may be from before the trial. Such a time is one of its history already.
+    pub(super) fn place(self, time: Nanos) -> Nanos {
+        if time < self.began { time } else { self.shift(time) }
+    }
 }
 
 /// What is known about the nodes.
@@ -41,6 +46,8 @@ pub(super) struct NodeRecord {
     events: Vec<RunEvent>,
     /// The starts and exits with their circumstances.
     entries: Vec<RunEntry>,
+    /// They are kept apart, because a failure after one needs its anomaly, which only a violation has.
+    undone_syncs: Vec<UndoneSync>,
     pub(super) caveats: Vec<Caveat>,
     /// Sentences on logs that could not be searched.
     pub(super) problems: Vec<String>,
@@ -107,6 +114,33 @@ impl NodeRecord {
         })
     }
 
+    /// A wrong result gets a proof that no such loss explains, if it has one among the `anomalies`.
+    fn add_undone_sync(
+        &self,
+        failure: &mut Failure,
+        incident: &Incident,
+        anomalies: &[Anomaly],
+        operations: &Operations,
+    ) {
+        let losses = || self.undone_syncs.iter();
+        if failure.proof != Proof::Response {
+            let time = incident.first().map_or(Nanos(u64::MAX), |first| first.to);
+            let explains = |loss: &&UndoneSync| loss.explains_outage(failure.node.as_ref(), time, operations);
+            failure.undone_sync = losses().find(explains).cloned();
+            return;
+        }
+
+        let loss_of = |anomaly: &Anomaly| losses().find(|loss| loss.explains_result(anomaly, operations));
+        let Some(loss) = loss_of(&failure.anomaly) else { return };
+
+        let is_alike =
+            |other: &&Anomaly| other.kind == failure.anomaly.kind && other.title == failure.anomaly.title;
+        match anomalies.iter().filter(is_alike).find(|other| loss_of(other).is_none()) {
+            Some(unexplained) => failure.anomaly = unexplained.clone(),
+            None => failure.undone_sync = Some(loss.clone()),
+        }
+    }
+
     fn last_line_of(&self, wanted: Option<&NodeId>) -> Option<&str> {
         self.events.iter().rev().find_map(|event| match event {
             RunEvent::ForbiddenLog { node, text, .. } if Some(node) == wanted => Some(&**text),
@@ -120,7 +154,14 @@ impl Job<'_> {
     pub(super) async fn observe(&self, period: Period, halt: Option<&Halt>) -> anyhow::Result<NodeRecord> {
         let now = self.sink.now();
         let found = self.cluster.logs.search_present(now)?;
-        let entries = self.process_entries(period.began, now).await;
+        let mut entries = self.process_entries(period.began, now).await;
+        let mut undone_syncs = UndoneSync::all(&entries);
+        for UndoneSync { called, started, .. } in &mut undone_syncs {
+            *called = period.place(*called);
+            *started = period.shift(*started);
+        }
+        entries.iter_mut().for_each(|entry| entry.undone_sync = None);
+
         let mut events = RunEntry::events(&entries);
         events.extend(found.events);
 
@@ -141,7 +182,7 @@ impl Job<'_> {
         self.machine.set_no_space(found.no_space);
         caveats.extend(self.machine_failures());
 
-        for event in &mut events {
+        for event in events.iter_mut().chain(entries.iter_mut().map(|entry| &mut entry.event)) {
             if let RunEvent::Started { time, .. }
             | RunEvent::Exited { time, .. }
             | RunEvent::ForbiddenLog { time, .. }
@@ -156,6 +197,7 @@ impl Job<'_> {
         Ok(NodeRecord {
             events,
             entries,
+            undone_syncs,
             caveats,
             problems: found.problems,
             assertions: self.assertions(period)?,
@@ -235,7 +277,7 @@ impl Job<'_> {
         // Links that lack descriptors may have kept data from the node that was read.
         let final_state = if shortage::first().is_some() { FinalState::Incomplete } else { final_state };
 
-        let (verdict, incidents) = self.verdict(history, final_state, &nodes)?;
+        let (verdict, incidents, operations) = self.verdict(history, final_state, &nodes)?;
         if verdict.outcome == RunOutcome::Infrastructure {
             bail!(verdict.reason);
         }
@@ -245,9 +287,11 @@ impl Job<'_> {
             let shown = verdict.anomalies.iter().find(|anomaly| anomaly.id == incident.id);
             let Some(anomaly) = shown.or(verdict.anomalies.first()) else { continue };
 
-            failures.push(self.describe(incident, anomaly, &nodes, halt));
+            let mut failure = self.describe(incident, anomaly, &nodes, halt);
+            nodes.add_undone_sync(&mut failure, incident, &verdict.anomalies, &operations);
+            failures.push(failure);
         }
-        failures.retain(|failure| !self.goes_on_beside(failure));
+        self.passed_over.replace(failures.extract_if(.., |failure| self.goes_on_beside(failure)).collect());
         let is_noted = |incident: &Incident| match incident.standing {
             Standing::Violation => false,
             Standing::Doubt(why) => why.has_symptom(),
@@ -261,11 +305,11 @@ impl Job<'_> {
     }
 
     /// A line that every start logs would end each trial at its first read. So in a campaign, which may know the line, a trial
-    /// ignores it once it has its finding.
+    /// goes on once the line has its finding, and only counts towards that.
     pub(super) fn goes_on_beside(&self, failure: &Failure) -> bool {
         !self.plan.is_decided_by_violation()
             && only_reports(&failure.anomaly.kind)
-            && self.shared.tally.lock().has_settled(failure)
+            && self.shared.tally.lock().settled(failure).is_some()
     }
 
     fn describe(
@@ -286,7 +330,7 @@ impl Job<'_> {
                     Some(Halt::Exit { has_served: false, .. }) => {
                         Proof::Exit { is_bug: nodes.last_line_of(node).is_some() || is_signal }
                     }
-                    _ => Proof::Node,
+                    _ => Proof::Node(Sign::Exit),
                 };
 
                 let mut crash =
@@ -305,15 +349,25 @@ impl Job<'_> {
             }
             (kind, ..) if is_of_node(kind) || incident.symptom.is_unlisted() => {
                 let line = nodes.last_line_of(node).unwrap_or_default();
-                Failure { message: incident.symptom.name.clone(), ..failure(Proof::Node, &quoted_line(line)) }
+                let sign = match kind {
+                    "crash" => Sign::Exit,
+                    _ if assertions::covers(assertions::FAILED, kind) => Sign::BrokenInvariant,
+                    _ => Sign::ForbiddenLine,
+                };
+                Failure { message: incident.symptom.name.clone(), ..failure(Proof::Node(sign), &quoted_line(line)) }
             }
             _ => Failure { quote: String::new(), ..failure(Proof::Response, anomaly.name()) },
         }
     }
 
-    /// Adds what the last judgement has excused to the tally. Its times are not those of the run's recording.
-    pub(super) fn note_excused(&self) {
-        for incident in self.excused.take() {
+    /// Adds the excused failures and the panics of the last judgement to the tally. Their times are not those of the run's recording.
+    pub(super) fn note_excused(&self, circumstances: Circumstances) {
+        let of_panic = circumstances.standing(Proof::Node(Sign::Panic), Retry::NotYet);
+
+        for mut incident in self.excused.take() {
+            if incident.standing == Sign::Panic.standing() {
+                incident.standing = of_panic;
+            }
             self.shared.tally.lock().note(Incident { occurrences: Vec::new(), ..incident });
         }
     }
@@ -329,7 +383,7 @@ impl Job<'_> {
         history: &[Event],
         final_state: FinalState,
         nodes: &NodeRecord,
-    ) -> anyhow::Result<(Verdict, Vec<Incident>)> {
+    ) -> anyhow::Result<(Verdict, Vec<Incident>, Operations)> {
         let mut pairing = Pairing::default();
         for (index, event) in (0..).zip(history) {
             pairing.push(Event { index, ..event.clone() })?;
@@ -346,7 +400,7 @@ impl Job<'_> {
         observed.data = self.cluster.data.get().map(|varied| varied.data.clone());
         let crate::judge::RunVerdict { verdict, incidents, .. } =
             self.judge.judge(&observed, &Budget::default());
-        Ok((verdict, incidents))
+        Ok((verdict, incidents, observed.history.operations))
     }
 
     /// Those of an unexpected exit. It ends the trial, so its process is the last one of its node.
@@ -398,18 +452,15 @@ fn distinct(mut failures: Vec<Failure>) -> Vec<Failure> {
             *proof == Proof::Response,
             *proof == Proof::Silence,
             anomaly.kind != "lost",
+            anomaly.is_stale_read(),
         )
     });
 
-    // One loss violates the checks of several workloads, and a lost overwrite is read as an old value.
-    let has_loss = failures.iter().any(|failure| failure.anomaly.title == LOST_WRITE);
     let mut kept: Vec<Failure> = Vec::new();
     for failure in failures {
-        let is_same = |other: &Failure| {
-            other.message == failure.message
-                && (other.anomaly.kind == failure.anomaly.kind || failure.proof == Proof::Response)
-        };
-        if !(kept.iter().any(is_same) || has_loss && failure.anomaly.is_stale_read()) {
+        let is_same =
+            |other: &Failure| other.anomaly.kind == failure.anomaly.kind && other.message == failure.message;
+        if !kept.iter().any(is_same) {
             kept.push(failure);
         }
     }

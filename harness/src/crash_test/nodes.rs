@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use formats::crash_test::Stop;
 use history::NodeId;
 use internal::crash::Crash;
 use machine::process::ProcessError;
@@ -57,8 +58,6 @@ pub(super) struct Nodes<'a> {
     contact: usize,
     /// Whether repeating the commands of the first start has failed.
     pub(super) has_set_up_failed: bool,
-    /// Whether the signal itself has ended a node that was stopped. Its stop may not have been orderly then.
-    pub(super) has_died_of_stop_signal: bool,
     pub(super) longest_wait: Duration,
 }
 
@@ -78,7 +77,6 @@ impl<'a> Nodes<'a> {
             began: Instant::now(),
             contact: 0,
             has_set_up_failed: false,
-            has_died_of_stop_signal: false,
             longest_wait: Duration::ZERO,
         }
     }
@@ -126,8 +124,8 @@ impl<'a> Nodes<'a> {
         }
 
         cluster.nodes.iter().for_each(|node| cluster.processes.begin_crash(node));
-        // A command that hangs decides nothing. But with `--first-start`, a slow one must not be cut off.
-        let is_quick = self.is_quick && !self.circumstances.counts_first_start;
+        // A slow command may be cut off only if the failure that follows would be accepted.
+        let is_quick = self.is_quick && self.circumstances.counts_first_start == Some(false);
         let limit = if is_quick { self.limit.min(self.job.quick_limit.get()) } else { self.limit };
         let set_up = timeout(limit + usual_time, Box::pin(cluster.initialize_again()));
         let set_up = self.job.watching_set_up(set_up).await;
@@ -172,7 +170,10 @@ impl<'a> Nodes<'a> {
 
     pub(super) async fn retry_or(&mut self, wait: &mut Wait, halt: Halt) -> Result<(), Setback> {
         let may_lack_set_up = self.job.changed_by_set_up().is_some();
-        let circumstances = Circumstances { may_lack_set_up, ..self.circumstances };
+        let has_undone_sync =
+            |node| self.job.cluster.processes.disk(node).is_some_and(|disk| disk.undone_sync().is_some());
+        let follows_sync = self.starting.iter().any(has_undone_sync);
+        let circumstances = Circumstances { may_lack_set_up, follows_sync, ..self.circumstances };
         let gives_up = self.gives_up(wait, &Key::new(circumstances, Proof::Silence, halt.symptom()));
         let goes_on = !gives_up && wait.goes_on().await;
         self.longest_wait = self.longest_wait.max(wait.began.elapsed());
@@ -214,19 +215,23 @@ impl<'a> Nodes<'a> {
     }
 
     /// Stops a node in order, or kills it if that takes too long.
-    pub(super) async fn stop(&mut self, node: &NodeId) -> Result<(), Setback> {
+    pub(super) async fn stop(&mut self, node: &NodeId) -> Result<Stop, Setback> {
         let processes = &self.job.cluster.processes;
         self.check_exits().await?;
 
-        if let Ok(process) = processes.terminate(node).await
-            && let Ok(status) = processes.ended(node, process).await
-        {
-            if !status.obeys_stop_signal() && processes.restart_pause(node).is_none() {
-                return self.exit(node).raise();
-            }
-            self.has_died_of_stop_signal |= status.is_death_by_stop_signal();
+        let mut stop = Stop::Orderly;
+        if let Ok(process) = processes.terminate(node).await {
+            stop = match processes.stopped(node, process).await? {
+                None => Stop::Forced,
+                Some(status) if !status.obeys_stop_signal() && processes.restart_pause(node).is_none() => {
+                    return self.exit(node).raise();
+                }
+                Some(status) if status.is_death_by_stop_signal() => Stop::DiedOfSignal,
+                Some(_) => Stop::Orderly,
+            };
         }
-        self.kill(node).await
+        self.kill(node).await?;
+        Ok(stop)
     }
 
     pub(super) async fn kill(&mut self, node: &NodeId) -> Result<(), Setback> {

@@ -21,7 +21,7 @@ use super::nodes::{Nodes, Wait};
 use super::pid_files::PidFiles;
 use super::recording::Recorded;
 use super::requests::{Position, Requests};
-use crate::judge::crash_state::{Circumstances, Proof};
+use crate::judge::crash_state::{Circumstances, Proof, Retry};
 
 /// A state, and the crash that follows its first start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,6 +68,8 @@ pub(super) struct Attempt {
     /// Whether no earlier state had the same files.
     pub(super) is_new: bool,
     pub(super) is_torn: bool,
+    /// The failures that had their finding, and did not end the trial.
+    pub(super) passed_over: Vec<Failure>,
     pub(super) longest_wait: Duration,
     pub(super) last_read: Vec<serde_json::Value>,
 }
@@ -100,9 +102,9 @@ impl Evidence {
         self.second_start.is_some()
     }
 
-    /// That of one of its failures, as long as that has not happened again.
+    /// That of one of its failures, before a second try.
     pub(super) fn standing(&self, failure: &Failure) -> Standing {
-        self.circumstances.standing(failure.proof, false)
+        failure.standing(self.circumstances, Retry::NotYet)
     }
 
     /// Whether it says nothing about the state; see [`super::pid_files`].
@@ -117,6 +119,8 @@ pub(super) struct SecondStart {
     pub(super) longest_wait_before: Duration,
     /// A repeated `init` has changed `{state}` together with the data.
     pub(super) state: TempDir,
+    /// See [`machine::disk::Disk::undone_sync`]. The times are those of the history.
+    pub(super) undone_syncs: Vec<(NodeId, Nanos)>,
     position: Position,
     majority: Vec<NodeId>,
     circumstances: Cell<Circumstances>,
@@ -151,6 +155,7 @@ impl Job<'_> {
             outcome: Outcome::Passed,
             is_new: earlier.is_none(),
             is_torn: restored.is_torn,
+            passed_over: Vec::new(),
             longest_wait: Duration::ZERO,
             last_read: Vec::new(),
         };
@@ -168,6 +173,7 @@ impl Job<'_> {
         let result = Box::pin(trial.run()).await;
         let failures = trial.end(result).await?;
 
+        attempt.passed_over = self.passed_over.take();
         attempt.longest_wait = trial.nodes.longest_wait;
         attempt.last_read = trial.requests.final_results();
         trial.nodes.circumstances.was_pid_taken = !failures.is_empty()
@@ -271,7 +277,11 @@ impl<'a> Trial<'a> {
         nodes.is_trial = true;
         nodes.circumstances = Circumstances {
             is_first_start: recorded.disks.time(case.state.point) < recorded.first_write,
-            counts_first_start: job.shared.options.first_start,
+            counts_first_start: job.plan.options.first_start.or(job
+                .shared
+                .policy
+                .has_fragile_first_start
+                .then_some(false)),
             needs_strict_disk: !job.plan.promises(case.state.crash),
             allows_refusal: job.shared.policy.allows_torn_write_refusal,
             may_have_other_state: matches!(mode, Mode::Reading(_) | Mode::ExpectingLoss),
@@ -304,10 +314,15 @@ impl<'a> Trial<'a> {
         let data = TempDir::new_in(&self.job.paths.dir)?;
         self.recorded.disks.copy_to(data.path()).context("cannot copy the data after the second crash")?;
         let position = self.requests.position().await;
+        let undone_sync = |node: &NodeId| {
+            let time = self.job.cluster.processes.disk(node)?.undone_sync()?;
+            Some((node.clone(), self.requests.period.place(time)))
+        };
         self.second_start = Some(Rc::new(SecondStart {
             data,
             longest_wait_before: self.nodes.longest_wait,
             state: self.job.copy_state()?,
+            undone_syncs: all.iter().filter_map(undone_sync).collect(),
             position,
             majority: self.majority.clone(),
             circumstances: Cell::new(self.nodes.circumstances),
@@ -346,7 +361,7 @@ impl<'a> Trial<'a> {
     async fn end(&mut self, result: Result<(), Setback>) -> anyhow::Result<Vec<Failure>> {
         let period = self.requests.period;
         let failures = self.job.failures(result, period, self.requests.history().await).await?;
-        self.job.note_excused();
+        self.job.note_excused(self.nodes.circumstances);
         self.nodes.note_starvation();
 
         self.job.cluster.end_all().await?;
@@ -436,17 +451,23 @@ impl<'a> Trial<'a> {
 
         let incident = match served {
             Err(Setback::Halt(halt)) if !matches!(*halt, Halt::Exit { .. }) => {
-                let standing = circumstances.standing(Proof::Silence, false);
+                let standing = circumstances.standing(Proof::Silence, Retry::NotYet);
                 Incident::new(Symptom::of_kind(halt.symptom().0), standing, halt.sentence())
             }
             Err(Setback::Failures(failures))
                 if failures.iter().all(|failure| failure.proof.may_be_slow()) =>
             {
-                failures[0].incident(circumstances.standing(failures[0].proof, false))
+                failures[0].incident(failures[0].standing(circumstances, Retry::NotYet))
             }
             // A bare majority has not had all its time for missing data.
             Err(Setback::Failures(mut failures)) => {
-                failures.retain(|failure| !failure.proof.may_be_slow());
+                for late in failures.extract_if(.., |failure| failure.proof.may_be_slow()) {
+                    self.job
+                        .shared
+                        .tally
+                        .lock()
+                        .note(late.incident(late.standing(circumstances, Retry::NotYet)));
+                }
                 return Err(Setback::Failures(failures));
             }
             served => return served.map(|()| true),

@@ -2,11 +2,11 @@
 
 use anyhow::ensure;
 use checker::{Anomaly, Claim, Coverage, Finding, RunOutcome, Verdict};
-use formats::crash_test::{CrashFinding, CrashTally, Standing, Sweep};
+use formats::crash_test::{CrashFinding, CrashTally, Sweep};
 use formats::run::stored::read_sweep;
 use history::{Operations, RunInfo, RunPaths, Topic, read_history};
 use internal::text::{count, grouped};
-use judge::incident::{Incident, Incidents};
+use judge::incident::{Excuse, Incident, Incidents, Standing};
 use judge::requirement::{Requirement, Step};
 use judge::requirements::{shown_if, unless_any};
 use judge::{Assessed, Decision};
@@ -104,7 +104,7 @@ pub(crate) fn only_reports(kind: &str) -> bool {
 /// That of a violation has the id of its anomaly.
 fn incident(finding: &CrashFinding) -> Incident {
     let mut incident = finding.incident();
-    if incident.standing == judge::incident::Standing::Violation {
+    if incident.standing == Standing::Violation {
         incident.id = anomaly(finding).id;
     }
     incident
@@ -139,12 +139,18 @@ fn listed_apart(sweep: &Sweep) -> Vec<String> {
         (states > 0).then(|| format!("{} {what}.", count(states as usize, "state")))
     };
     let kinds = [
-        (Standing::StrictDisk, "of a disk less orderly than ext4 failed, which only --disk strict counts"),
         (
-            Standing::FirstStart,
+            Standing::Excused(Excuse::StrictDisk),
+            "of a disk less orderly than ext4 failed, which only --disk strict counts",
+        ),
+        (
+            Standing::Excused(Excuse::FirstStart),
             "from before the first acknowledged write failed, which only --first-start counts",
         ),
-        (Standing::Allowed, "with a torn write did not start, which the description allows"),
+        (
+            Standing::Excused(Excuse::TornWrite),
+            "with a torn write did not start, which the description allows",
+        ),
     ];
     kinds.into_iter().filter_map(sentence).collect()
 }

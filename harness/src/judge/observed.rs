@@ -42,7 +42,7 @@ pub(crate) enum FinalState {
 
 /// Everything that is known about a run, or about one state of a sweep.
 pub(crate) struct Observed {
-    pub(super) history: History,
+    pub(crate) history: History,
     /// They have the circumstances of the exits among the `events`.
     entries: Vec<RunEntry>,
     events: Vec<RunEvent>,

@@ -3,12 +3,20 @@
 
 use checker::{Anomaly, Finding};
 use history::{Caveat, Nanos};
+use judge::{Seen, Span};
 
+use super::damage::after_damage;
 use crate::store::terms::{ConflictKind, ObservedTerms, TermConflict};
 
-/// The check `terms`, if a role has Raft's. A node with corrupted files may forget its term and its vote, so
-/// nothing is a violation if `data_was_damaged`.
-pub(super) fn check(roles: &[ObservedTerms], data_was_damaged: bool) -> (Option<Finding>, Vec<Caveat>) {
+const NAME: &str = "terms";
+
+/// The check `terms`, if a role has Raft's. A node with corrupted files may forget its term and its vote, so the conflicts
+/// since the first `damage` go to `seen` with that fact.
+pub(super) fn check(
+    roles: &[ObservedTerms],
+    damage: Option<Nanos>,
+    seen: &mut Vec<Seen>,
+) -> (Option<Finding>, Vec<Caveat>) {
     let mut anomalies = Vec::new();
     let mut caveats = Vec::new();
 
@@ -17,15 +25,18 @@ pub(super) fn check(roles: &[ObservedTerms], data_was_damaged: bool) -> (Option<
         if role.polls > 0 && role.readable == 0 && !role.is_raft {
             caveats.push(Caveat::Remark { detail: unreadable(role) });
         }
-        if role.is_raft && !data_was_damaged {
-            anomalies.extend(role.conflicts.iter().map(anomaly));
+        if role.is_raft {
+            for conflict in &role.conflicts {
+                let time = conflict.later.time;
+                match damage.is_some_and(|damage| damage <= time) {
+                    true => seen.push(after_damage(NAME, anomaly(conflict)).during(Span::at(time))),
+                    false => anomalies.push(anomaly(conflict)),
+                }
+            }
             continue;
         }
 
-        let why = match role.is_raft {
-            true => "This is not a violation, because a fault corrupted stored data.",
-            false => "If these are Raft's terms, `raft_terms = true` in [status] makes this a violation.",
-        };
+        let why = "If these are Raft's terms, `raft_terms = true` in [status] makes this a violation.";
         let first = |kind| role.conflicts.iter().find(|conflict| conflict.kind == kind).map(sentence);
         let kinds = [ConflictKind::TwoLeaders, ConflictKind::TermWentBack];
         let sentences: Vec<String> = kinds.into_iter().filter_map(first).collect();
@@ -35,7 +46,7 @@ pub(super) fn check(roles: &[ObservedTerms], data_was_damaged: bool) -> (Option<
     }
 
     let examined: u64 = roles.iter().filter(|role| role.is_raft).map(|role| role.readable).sum();
-    ((examined > 0).then(|| Finding::new("terms", examined, anomalies, None)), caveats)
+    ((examined > 0).then(|| Finding::new(NAME, examined, anomalies, None)), caveats)
 }
 
 pub(super) fn unreadable(role: &ObservedTerms) -> String {
@@ -102,12 +113,20 @@ mod tests {
         let observed =
             ObservedTerms { polls: 4, readable: 4, conflicts: vec![conflict], ..ObservedTerms::default() };
 
-        for (is_raft, is_damaged, is_violation) in
-            [(true, false, true), (true, true, false), (false, false, false)]
-        {
-            let (finding, caveats) = check(&[ObservedTerms { is_raft, ..observed.clone() }], is_damaged);
-            assert_eq!(finding.is_some_and(|finding| !finding.anomalies.is_empty()), is_violation);
-            assert_eq!(matches!(caveats[..], [Caveat::Remark { .. }]), !is_violation);
+        // The numbers of anomalies, of failures with the fact, and of remarks.
+        for (is_raft, damage, expected) in [
+            (true, None, [1, 0, 0]),
+            (true, Some(Nanos(1)), [1, 0, 0]),
+            (true, Some(Nanos(0)), [0, 1, 0]),
+            (false, None, [0, 0, 1]),
+        ] {
+            let mut seen = Vec::new();
+            let (finding, caveats) =
+                check(&[ObservedTerms { is_raft, ..observed.clone() }], damage, &mut seen);
+            assert_eq!(
+                [finding.map_or(0, |finding| finding.anomalies.len()), seen.len(), caveats.len()],
+                expected
+            );
         }
     }
 }

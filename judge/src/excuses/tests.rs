@@ -1,5 +1,6 @@
 //! Each row of the table covers a failure inside it, and not one just outside.
 
+use checker::symptom::Symptom;
 use history::{Caveat, LineSort, Nanos, NodeId, Role, Roles};
 use serde_json::{Value, json};
 use strum::VariantArray;
@@ -156,6 +157,38 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
                 failing(sign).with_caveat(json!({"kind": "backlog", "waited": 1, "anomalies": [kind]}))
             };
             vec![shrinking("history-index"), shrinking("history-other")]
+        }
+        Fact::UnseenSync => {
+            let undone = |millis, node: &str| {
+                let start = json!({"node": node, "pid": 7, "generation": 1, "undone_sync": ms(100)});
+                failing(sign).with([event(millis, "started", start)])
+            };
+
+            // The reads of the run go through no particular node. The last one before the failure begins at 6,910 ms.
+            let mut runs = vec![undone(AT - 50, "n2"), undone(AT + 50, "n2"), failing(sign)];
+            match sign {
+                Exit | FailedRestart | ForbiddenLine | Silence | Refusal => runs.push(undone(AT - 50, "n1")),
+                Outage => runs.push(undone(AT - 100, "n2")),
+                _ => {}
+            }
+            runs
+        }
+        Fact::DamagedData
+        | Fact::PidTaken
+        | Fact::AllowedTornWrite
+        | Fact::BareMajority
+        | Fact::FirstStart
+        | Fact::AcceptedFirstStart
+        | Fact::StrictDisk
+        | Fact::StarvedTrial
+        | Fact::SetBack
+        | Fact::ChangedBySetUp
+        | Fact::NotTriedAgain
+        | Fact::PassedSecondTry => {
+            // Another failure at the same time does not share the fact.
+            let seen = |kind| Seen::new(sign, "states", Symptom::of_kind(kind), String::new());
+            let with = |all: Vec<Seen>| Run::new().changed(|run| run.seen = all);
+            vec![with(vec![seen("a").with([row.fact])]), with(vec![seen("a").with([row.fact]), seen("b")])]
         }
         Fact::LongOutage
         | Fact::ActiveFault

@@ -24,6 +24,8 @@ struct Committed {
 #[derive(Default)]
 pub(super) struct Judge {
     damaged: bool,
+    /// The first broken promise of each kind, if data was damaged.
+    forgotten: Vec<Anomaly>,
     leaders: FxHashMap<u64, (String, Step)>,
     /// By index and term: the digest, and the term of the previous entry.
     entries: FxHashMap<(u64, u64), (u64, u64)>,
@@ -38,7 +40,10 @@ pub(super) struct Judge {
 
 impl Judge {
     /// All anomalies of the traces, and the statistics of each.
-    pub(super) fn of(traces: &[Trace], damaged: bool) -> io::Result<(Vec<Located>, Vec<Lines>)> {
+    pub(super) fn of(
+        traces: &[Trace],
+        damaged: bool,
+    ) -> io::Result<(Vec<Located>, Vec<Anomaly>, Vec<Lines>)> {
         let mut judge = Self { damaged, ..Self::default() };
         let mut read = Vec::new();
         for (position, trace) in traces.iter().enumerate() {
@@ -78,7 +83,16 @@ impl Judge {
                 judge.report(anomaly);
             }
         }
-        Ok((judge.anomalies, read))
+        Ok((judge.anomalies, judge.forgotten, read))
+    }
+
+    /// For a promise that a node keeps on its disk.
+    fn report_forgotten(&mut self, located: Located) {
+        if !self.damaged {
+            self.report(located);
+        } else if self.forgotten.iter().all(|known| known.kind != located.anomaly.kind) {
+            self.forgotten.push(located.anomaly);
+        }
     }
 
     fn take(&mut self, node: &mut NodeState, event: &TraceEvent) {
@@ -90,10 +104,8 @@ impl Judge {
                 }
                 let mut stored = Log { base: *base, entries: Vec::new() };
                 self.append(node, &mut stored, entries);
-                if let Some(broken) = node.broken_promise(*term, vote.as_deref(), &stored)
-                    && !self.damaged
-                {
-                    self.report(broken);
+                if let Some(broken) = node.broken_promise(*term, vote.as_deref(), &stored) {
+                    self.report_forgotten(broken);
                 }
                 node.begin(*term, vote.clone(), stored);
             }
@@ -108,10 +120,10 @@ impl Judge {
             TraceEvent::Granted { term, to } => {
                 let (first, step) = node.granted.entry(*term).or_insert_with(|| (to.clone(), node.step));
                 // A node without its data does not know its votes.
-                if first != to && !self.damaged {
+                if first != to {
                     let what = format!("gave its vote in term {term} to {first} and to {to}");
                     let contradicted = Some(("the first vote".to_owned(), *step));
-                    self.report(Located { contradicted, ..node.anomaly("second-vote", &what) });
+                    self.report_forgotten(Located { contradicted, ..node.anomaly("second-vote", &what) });
                 }
             }
             TraceEvent::Acknowledged { term, index, .. } => self.acknowledged(node, *term, *index),
