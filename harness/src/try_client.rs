@@ -1,15 +1,19 @@
-//! Tests the client of a system: performs each function once, and then writes while the link to the node fails.
+//! Tests the client of a system: performs each function once, and then again while the link to the node fails.
 //!
 //! A client has to say what an operation did. The test compares its answers with what other clients read from the same cluster.
 //! What cannot be concluded, for example because nodes show different values, is reported as such and is no bug.
 //!
 //! Start reading at [`fault`].
 
+mod attempt;
+mod cases;
 mod commands;
 mod fault;
 mod functions;
+mod link;
 mod nodes;
 mod observers;
+mod outcomes;
 mod output;
 mod own_functions;
 mod samples;
@@ -22,11 +26,11 @@ use anyhow::{Context, anyhow, ensure};
 use history::Clock;
 use internal::text::count;
 use machine::{EventSink, shortage};
-use strum::VariantArray;
 use targets::{ClientFinding, Target};
 use tokio::sync::{mpsc, watch};
 
-use self::fault::{Fault, Testbed, WriteResult};
+use self::cases::{Case, Evidence};
+use self::fault::Testbed;
 use self::output::Output;
 use self::serving::Clients;
 use crate::cluster::object::Object;
@@ -40,8 +44,6 @@ use crate::{exit, print};
 
 /// The keys and values of [`functions`] are smaller.
 const FIRST_NUMBER: i64 = 100;
-/// The attempts under each fault. A bug must appear in two of them.
-const ATTEMPTS: usize = 4;
 /// The queue length for run events, which are not kept.
 const SINK_EVENTS: usize = 1024;
 
@@ -121,10 +123,10 @@ async fn with_cluster(
 
 /// Which faults the client was tested with.
 enum Tested {
-    /// All but so many, which showed nothing.
+    /// All but so many, which showed nothing for one of the functions.
     AllBut(usize),
-    /// Only a hanging connection.
-    Hanging,
+    /// Only those that need no other client.
+    WithoutObservers,
     None,
 }
 
@@ -143,6 +145,7 @@ async fn test(
 
     let mut clients = Clients::start(cluster, object, deadline, output).await?;
     let _refused = cluster.write_through(&clients.home()).await;
+    nodes::ensure_no_old_data(&mut clients, object).await?;
     verify_joins(cluster, output).await?;
     functions::call_all(offered, &mut clients, output).await?;
     functions::call_own(target, &mut clients.tested, output).await;
@@ -169,13 +172,17 @@ async fn test(
         output.report("Address", what, advice);
         return Ok(Tested::None);
     }
-    own_functions::hang_each(cluster, &mut clients.tested, output).await;
+    own_functions::cut_off_each(cluster, &mut clients.tested, Vec::new(), output).await?;
+    own_functions::lose_replies(cluster, &mut clients.tested, output).await;
 
     let home = clients.home();
     clients.observers.retain_readable(&home).await;
     while !clients.observers.can_read() && clients.follow_leader().await? {}
-    let untested = faults(Testbed::new(clients, object), output).await?;
-    Ok(if untested < Fault::VARIANTS.len() { Tested::AllBut(untested) } else { Tested::None })
+    if !clients.observers.can_read() {
+        output.line("Not tested", "faults: no other client can read what this one writes");
+        return Ok(Tested::None);
+    }
+    outcomes::test_all(Testbed::new(clients, object), output).await
 }
 
 /// Tests a client that has only functions of workloads in the description.
@@ -203,14 +210,23 @@ async fn only_own_functions(
     functions::call_own(target, &mut tested, output).await;
     own_functions::call_each(cluster, output).await?;
     further(target, cluster, output).await;
-    if output.bugs.get() > 0 || own_functions::hang_each(cluster, &mut tested, output).await == 0 {
+    if output.bugs.get() > 0 {
         return Ok(Tested::None);
     }
+
+    let mut built_in = Case::all(target.offers(), FIRST_NUMBER);
+    built_in.retain(|case| case.own_setup.is_none() && !matches!(case.evidence, Evidence::Needless));
+    let requests = built_in.into_iter().map(|case| case.request).collect();
+    if own_functions::cut_off_each(cluster, &mut tested, requests, output).await? == 0 {
+        return Ok(Tested::None);
+    }
+
+    own_functions::lose_replies(cluster, &mut tested, output).await;
     output.line(
         "Not tested",
-        "lost replies and requests: they need `read` and `write`, which show what an operation did",
+        "what a request did that had no reply: other clients need `read` and `write` to see that",
     );
-    Ok(Tested::Hanging)
+    Ok(Tested::WithoutObservers)
 }
 
 /// Call it after a write of the harness, which separate clusters do not share.
@@ -252,9 +268,10 @@ fn conclude(target: &dyn Target, tested: &Tested, output: &Output<'_>) -> u8 {
         (0, Tested::AllBut(n)) => {
             ("Passed", format!("the other tests; {} showed nothing", count(*n, "fault")))
         }
-        (0, Tested::Hanging) => {
-            ("Passed", "the functions, and their time limits; other faults were not tested".to_owned())
-        }
+        (0, Tested::WithoutObservers) => (
+            "Passed",
+            "the functions, and their answers without a connection; other faults were not tested".to_owned(),
+        ),
         (0, Tested::None) => {
             ("Incomplete", "the functions work, but the client was tested with no fault".to_owned())
         }
@@ -277,48 +294,4 @@ async fn holds_by(deadline: Instant, pause: Duration, mut condition: impl AsyncF
         tokio::time::sleep(pause).await;
     }
     true
-}
-
-/// Writes under each fault until nothing is wrong, or the same bug was seen twice. Returns how many faults showed nothing.
-async fn faults(mut testbed: Testbed<'_>, output: &Output<'_>) -> anyhow::Result<usize> {
-    if !testbed.clients.observers.can_read() {
-        output.line("Not tested", "faults: no other client can read what this one writes");
-        return Ok(Fault::VARIANTS.len());
-    }
-    testbed.counts_effects = testbed.can_count_effects().await?;
-    if !testbed.counts_effects {
-        let reason =
-            "a value that was overwritten came back without any fault, or the nodes did not agree on it";
-        output.line("Not tested", &format!("whether the client sends a write twice: {reason}"));
-    }
-    let (mut bugs, mut untested) = (Vec::new(), usize::from(!testbed.counts_effects));
-    'faults: for &fault in Fault::VARIANTS {
-        let (name, mut once, mut reason) = (fault.name(), Vec::new(), String::new());
-        for _ in 0..ATTEMPTS {
-            match testbed.write_under(fault).await? {
-                WriteResult::Correct(exchange) if once.is_empty() => {
-                    output.answer(name, &exchange);
-                    continue 'faults;
-                }
-                WriteResult::Correct(_) => {}
-                WriteResult::Bug(bug, ..) if bugs.contains(&bug) => {
-                    output.line(name, &format!("the same BUG: the client {}", bug.summary));
-                    continue 'faults;
-                }
-                WriteResult::Bug(bug, exchange, seen) if once.contains(&bug) => {
-                    output.bug(name, bug, &exchange, &seen);
-                    bugs.push(bug);
-                    continue 'faults;
-                }
-                WriteResult::Bug(bug, ..) => {
-                    reason = format!("the client {}, but not again", bug.summary);
-                    once.push(bug);
-                }
-                WriteResult::Nothing(why) => reason = why,
-            }
-        }
-        output.line(name, &format!("not tested: {reason}"));
-        untested += 1;
-    }
-    Ok(untested)
 }

@@ -65,6 +65,88 @@ fn client_that_does_not_answer_is_found() {
     finds("hang", "did not answer in time");
 }
 
+/// The store and the client of `tests/clients/mistaken.py`.
+fn mistaken(bugs: &str, file: &str) -> String {
+    format!(
+        r#"
+            name = "mistaken"
+            nodes = 1
+            command = ["python3", "-S", "{ROOT}/tests/clients/mistaken.py", "serve", "{{ip}}", "{file}"]
+            port = 8001
+            client = ["python3", "-S", "{ROOT}/tests/clients/mistaken.py", "{bugs}", "{{ip}}:{{port}}"]
+        "#
+    )
+}
+
+#[test]
+fn mistakes_in_other_functions_than_write_are_found() {
+    let bugs = "read:null,cas:false,delete:fails,increment:repeats";
+    let text = ended(1, &tries(&mistaken(bugs, "{data}/values")));
+
+    assert_has(&text, &["with a wrong result", "the same BUG in `read`", "but the write took effect"]);
+    assert_has(&text, &["sent the write twice", "another client saw its effect twice"]);
+    assert!(!text.contains("BUG in `write`") && !text.contains("BUG in `sum`"), "{text}");
+}
+
+#[test]
+fn own_function_that_is_repeated_is_found_by_the_check_of_its_workload() {
+    let dir = Folder::in_memory();
+    let check = "import json, sys
+total = 0
+events = list(map(json.loads, sys.stdin))
+for event in events:
+    total += event['f'] == 'deposit' and event['type'] == 'invoke'
+    if event['f'] == 'balance' and event.get('value', 0) > total:
+        print(json.dumps({'violation': 'excess', 'why': 'It has too much.', 'operations': [event['index']]}))
+print(json.dumps({'checked': len(events)}))";
+    dir.write("check.py", check);
+    let workload = "
+        [workload.account]
+        about = 'each deposit counts once'
+        check = ['python3', 'check.py']
+        keys = 1
+        operations = [{ f = 'deposit', value = 1 }, { f = 'balance', reads = true }]";
+
+    let description = mistaken("deposit:repeats", "{data}/values") + workload;
+    let text = ended(1, &output_of(&dir, "try system.toml", &description));
+    assert_has(&text, &["`deposit` ended `ok` although the reply was lost", "Found a bug"]);
+}
+
+#[test]
+fn values_of_an_earlier_run_are_named_as_old_data() {
+    let dir = Folder::in_memory();
+    dir.write("values", r#"{"k0": 7, "k1": 8}"#);
+
+    for line in ["run system.toml --workload register --faults none", "try system.toml"] {
+        let text = ended(5, &output_of(&dir, line, &mistaken("none", "{here}/values")));
+        assert_has(&text, &["the system has old data", "{data}"]);
+    }
+}
+
+#[test]
+fn server_that_a_script_starts_again_is_recorded() {
+    let dir = Folder::in_memory();
+    let script = "import os, sys, mistaken
+apply = mistaken.apply
+def apply_or_exit(values, operation):
+    if len(values) > 3 and not os.path.exists('exited'):
+        os.mkdir('exited')
+        os._exit(1)
+    return apply(values, operation)
+mistaken.apply = apply_or_exit
+mistaken.main()";
+    dir.write("exits.py", script);
+    dir.write("mistaken.py", include_str!("../clients/mistaken.py"));
+
+    let server = format!(r#""python3", "-S", "{ROOT}/tests/clients/mistaken.py", "serve""#);
+    let looping = r#""sh", "-c", "while :; do python3 -S $0 serve $@; done", "{here}/exits.py""#;
+    let description = mistaken("none", "{data}/values").replace(&server, looping);
+    let line = "run system.toml --workload register --faults none --time-limit 2s --rate 100 --extend 0";
+
+    let text = ended(3, &output_of(&dir, line, &description));
+    assert_has(&text, &["server exit", "`restart = \"always\"`"]);
+}
+
 #[test]
 fn correct_clients_pass_although_reads_are_stale() {
     let http = r#"

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use futures_util::future::try_join_all;
 use history::NodeId;
 use machine::links::ANY_PORT;
 use targets::{ClientOptions, Clients, Routes, Target};
@@ -126,8 +127,12 @@ impl RunCluster {
         self.node_client(&self.launcher.with_state(run.clone()), node, &self.direct).await
     }
 
-    /// A client with an address that refuses connections in place of the node, and the socket that reserves this address.
-    pub(crate) async fn refused(&self, node: &NodeId) -> anyhow::Result<(NodeClient, TcpSocket)> {
+    /// So many clients with an address that refuses connections in place of the node, and the socket that reserves this address.
+    pub(crate) async fn refused(
+        &self,
+        node: &NodeId,
+        count: usize,
+    ) -> anyhow::Result<(Vec<NodeClient>, TcpSocket)> {
         // A client of nodes that ran already has no fixed port, and some ports need root.
         let port = if self.processes.is_external(node) { 0 } else { self.endpoints[node].port() };
         let address = SocketAddr::from((self.addresses.side(Side::Refusing, 0), port));
@@ -136,7 +141,9 @@ impl RunCluster {
         let socket = socket.with_context(|| format!("cannot reserve {address}"))?;
         let mut endpoints = self.endpoints.clone();
         endpoints.insert(node.clone(), socket.local_addr()?);
-        Ok((self.node_client(&self.target, node, &endpoints).await?, socket))
+
+        let clients = (0..count).map(|_| self.node_client(&self.target, node, &endpoints));
+        Ok((try_join_all(clients).await?, socket))
     }
 
     /// A client of one node, which reaches all nodes at these addresses.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use checker::{Budget, CheckOutcome, Finding};
-use history::{Clock, History, Operation, Outcome};
+use history::{Clock, History, Operation, Outcome, Process};
 use serde_json::{Value, json};
 use targets::Target;
 use targets::program::Functions;
@@ -25,7 +25,7 @@ use crate::cluster::object::Object;
 use crate::plan::own_workload;
 
 /// The time to live of a lease that must not expire.
-const LEASE_SECONDS: i64 = 600;
+pub(super) const LEASE_SECONDS: i64 = 600;
 /// The value that another run must not see.
 const VALUE: i64 = 7;
 /// The operations of a workload that are tried, at least and at most.
@@ -43,8 +43,7 @@ pub(super) async fn call_all(
 ) -> anyhow::Result<()> {
     for feature in offered {
         for (request, expected) in calls(*feature, offered) {
-            let function =
-                if matches!(request, Request::Create { .. }) { "create" } else { request.client_function() };
+            let function = name(&request);
             let Some(exchange) = call_until_expected(&request, &expected, clients).await? else {
                 // The other requests of the feature depend on this one.
                 output.line(function, "not tested: the node stopped accepting writes during the request");
@@ -59,6 +58,11 @@ pub(super) async fn call_all(
         }
     }
     Ok(())
+}
+
+/// That of its function in a description.
+pub(super) fn name(request: &Request) -> &'static str {
+    if matches!(request, Request::Create { .. }) { "create" } else { request.client_function() }
 }
 
 /// Repeats a request until it answers as expected, as long as it has no effect. Returns `None` if its effect
@@ -101,7 +105,7 @@ async fn call_until_expected(
 }
 
 #[derive(Debug, PartialEq, derive_more::Display)]
-enum Expected {
+pub(super) enum Expected {
     #[display("success")]
     Anything,
     This(Value),
@@ -110,13 +114,15 @@ enum Expected {
     With(i64),
     #[display("true, or a fencing token")]
     Acquired,
+    #[display("the steps of the transaction")]
+    Steps,
 }
 
 impl Expected {
-    fn fits(&self, answer: &Value) -> bool {
+    pub(super) fn fits(&self, answer: &Value) -> bool {
         match self {
             Self::Anything => true,
-            Self::Acquired => *answer != false,
+            Self::Acquired | Self::Steps => *answer != false,
             Self::This(value) => value == answer,
             Self::With(element) => answer
                 .as_array()
@@ -126,7 +132,7 @@ impl Expected {
 }
 
 /// The requests of a feature, each on keys of its own, and the answers that they must have.
-fn calls(feature: Feature, offered: &[Feature]) -> Vec<(Request, Expected)> {
+pub(super) fn calls(feature: Feature, offered: &[Feature]) -> Vec<(Request, Expected)> {
     use Expected::{Anything, This, With};
     let (key, yes, no) = (str::to_owned, This(json!(true)), This(json!(false)));
     let write_and_read =
@@ -252,30 +258,42 @@ pub(super) async fn call_own(target: &dyn Target, tested: &mut NodeClient, outpu
         if !target.lacks(&workload).is_empty() {
             continue;
         }
-        let called = call(&workload, &format!("{KEYS}{number}"), tested).await;
+        let called =
+            call(&workload, &format!("{KEYS}{number}"), 0, async |sent| tested.invoke(sent).await).await;
         let bugs = output.bugs.get();
         show(&workload, &called.exchanges, output);
         let has_results = called.exchanges.values().any(Exchange::is_ok);
         // Without keys, other workloads have used the same object.
-        if output.bugs.get() == bugs && has_results && one_key.keys.is_some() {
-            judge(&one_key, workload, called.history, output).await;
+        if output.bugs.get() == bugs
+            && has_results
+            && one_key.keys.is_some()
+            && let Some(rejection) = rejection(&one_key, workload, called.history).await
+        {
+            let what = format!("without any fault, {rejection}");
+            output.report(&one_key.name, &what, "correct the program, or what the client returns");
         }
     }
 }
 
-struct Called {
+pub(super) struct Called {
     /// The first successful exchange of each function, or the last one.
     exchanges: BTreeMap<&'static str, Exchange>,
     /// All operations, one after the other.
-    history: History,
+    pub(super) history: History,
 }
 
-/// Performs operations on keys that begin with `prefix`.
-async fn call(workload: &dyn Workload, prefix: &str, tested: &mut NodeClient) -> Called {
+/// Performs operations on keys that begin with `prefix`, from the template with the number `first` on.
+pub(super) async fn call(
+    workload: &dyn Workload,
+    prefix: &str,
+    first: u64,
+    mut invoke: impl AsyncFnMut(&Request) -> Exchange,
+) -> Called {
     let (mut exchanges, mut observed) = (BTreeMap::<_, Exchange>::new(), Observed::default());
     let (clock, mut operations) = (Clock::start(), Vec::new());
+    let mut process = Process(0);
     for i in 0..MOST {
-        let template = workload.template(SEED, 0, 1, i);
+        let template = workload.template(SEED, 0, 1, first + i);
         let Some(Invocation::Request(request)) = observed.resolve(&template) else { continue };
         let mut sent = request.clone();
         if let Request::Own { key: Some(key), .. } = &mut sent {
@@ -284,8 +302,10 @@ async fn call(workload: &dyn Workload, prefix: &str, tested: &mut NodeClient) ->
         let is_done = |exchange: &Exchange| exchange.is_ok() || exchange.problem.is_some();
         let is_known = exchanges.get(sent.function()).is_some_and(is_done);
         let call = clock.now();
-        let exchange = tested.invoke(&sent).await;
-        operations.push(Operation { index: i, call, ret: Some(clock.now()), ..recorded(&sent, &exchange) });
+        let exchange = invoke(&sent).await;
+        let ret = Some(clock.now());
+        operations.push(Operation { index: i, process, call, ret, ..recorded(&sent, &exchange) });
+        process.0 += u32::from(matches!(exchange.completion, Completion::Info(_)));
         observed.learn(&Invocation::Request(request), &exchange.completion);
         if !is_known {
             exchanges.insert(sent.function(), exchange);
@@ -308,8 +328,12 @@ fn recorded(request: &Request, exchange: &Exchange) -> Operation {
     Operation { f, key, input: request.argument(), output, outcome, ..Operation::default() }
 }
 
-/// Reports results that the program of the workload rejects, or that it cannot judge.
-async fn judge(definition: &Definition, workload: OwnWorkload, history: History, output: &Output<'_>) {
+/// Says that the program of the workload rejects the results, or cannot judge them.
+pub(super) async fn rejection(
+    definition: &Definition,
+    workload: OwnWorkload,
+    history: History,
+) -> Option<String> {
     let rejected = |finding: Finding| match finding.anomalies.first() {
         Some(anomaly) => Some(anomaly.explanation.clone()),
         None if finding.result.outcome == CheckOutcome::Unknown => finding.result.note,
@@ -324,10 +348,8 @@ async fn judge(definition: &Definition, workload: OwnWorkload, history: History,
         Ok(findings) => findings.into_iter().find_map(rejected),
         Err(error) => Some(error.to_string()),
     };
-    let Some(why) = why else { return };
     let (JudgedBy::Model(program) | JudgedBy::Check(program)) = &definition.judged_by;
-    let what = format!("without any fault, `{}` does not accept the results\n{why}", program.join(" "));
-    output.report(&definition.name, &what, "correct the program, or what the client returns");
+    Some(format!("`{}` does not accept the results\n{}", program.join(" "), why?))
 }
 
 fn show(workload: &dyn Workload, exchanges: &BTreeMap<&'static str, Exchange>, output: &Output<'_>) {

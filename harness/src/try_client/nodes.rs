@@ -11,9 +11,11 @@ use workloads::{Completion, Feature, Request};
 use super::FIRST_NUMBER;
 use super::observers::Observers;
 use super::output::{Bug, Output};
+use super::serving::Clients;
 use crate::cluster::RunCluster;
 use crate::cluster::node_client::{Exchange, NodeClient, PAUSE};
 use crate::cluster::object::Object;
+use crate::load::old_data;
 
 /// The key and value of the write through the first node. Other tests use numbers below it, or above
 /// [`ABSENT`].
@@ -25,6 +27,32 @@ const COPY_LIMIT: Duration = Duration::from_secs(2);
 const SHARE_NOTHING: &str = "only one node returns the first value. If the nodes are to be one cluster, see `peers` \
                              and `join` in the description; a single server needs `nodes = 1`";
 const IF_REFUSAL: &str = "If this response is a refusal, it must count as `fail`";
+
+/// What an earlier test or run has left would look like bugs of the client. Call it before the functions.
+pub(super) async fn ensure_no_old_data(clients: &mut Clients<'_>, object: Object) -> anyhow::Result<()> {
+    if !object.is_overwritten() {
+        return Ok(());
+    }
+
+    let home = clients.home();
+    let mut found = Vec::new();
+    for key in [1, 3, 5, FIRST_WRITTEN].map(|number| object.key(number)) {
+        if let Completion::Ok(result) =
+            clients.observers.of(&home).invoke(&object.read(&key)).await.completion
+        {
+            found.push((key, object.values(&result).first().copied()));
+        }
+    }
+
+    // A client that invents one value for all absent keys has a bug of its own.
+    let is_uniform = found.iter().all(|(_, value)| *value == found[0].1);
+    match found.iter().find_map(|(key, value)| Some((key, (*value)?))) {
+        Some((key, value)) if !is_uniform => {
+            Err(old_data::error(clients.cluster, &home, Some(key), &value.to_string()))
+        }
+        _ => Ok(()),
+    }
+}
 
 /// Prints the exchanges with each node, and their outcomes.
 pub(super) async fn call_each(

@@ -6,35 +6,22 @@ use anyhow::bail;
 use history::NodeId;
 use workloads::Completion;
 
+use super::cases::Probe;
 use super::{FIRST_NUMBER, holds_by};
 use crate::cluster::RunCluster;
 use crate::cluster::node_client::{NodeClient, PAUSE};
 use crate::cluster::object::Object;
 
 /// The pause between two reads.
-const PERIOD: Duration = Duration::from_millis(5);
-/// How long a value must stay on all nodes to be the final one: replicas may copy it late, and reads may be stale.
-const IS_FINAL_AFTER: Duration = Duration::from_secs(1);
+pub(super) const PERIOD: Duration = Duration::from_millis(5);
 /// The time limit for a node to show the first value.
 const READABLE_LIMIT: Duration = Duration::from_secs(2);
-const AGREEMENT_LIMIT: Duration = Duration::from_secs(5);
 
 pub(super) struct Observers {
     object: Object,
     clients: Vec<NodeClient>,
     /// The clients of nodes that do not show what is written, until the leader changes.
     left_out: Vec<NodeClient>,
-    /// All elements that were taken out of queues.
-    taken: Vec<i64>,
-}
-
-/// Whether an operation took effect again after it was overwritten.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Effects {
-    One,
-    Two,
-    /// The nodes did not agree.
-    Unknown,
 }
 
 impl Observers {
@@ -43,7 +30,7 @@ impl Observers {
         for node in &cluster.serving {
             clients.push(cluster.unlinked(&cluster.target, node).await?);
         }
-        Ok(Self { object, clients, left_out: Vec::new(), taken: Vec::new() })
+        Ok(Self { object, clients, left_out: Vec::new() })
     }
 
     pub(super) fn of(&mut self, node: &NodeId) -> &mut NodeClient {
@@ -107,67 +94,21 @@ impl Observers {
         !self.clients.is_empty()
     }
 
-    /// What each node shows. Nodes that do not answer are left out.
-    async fn read(&mut self, key: &str) -> Vec<Vec<i64>> {
-        let request = self.object.read(key);
+    /// The number of effects that each node shows. Nodes that do not answer are left out.
+    pub(super) async fn counts(&mut self, probe: &Probe) -> Vec<usize> {
         let mut all = Vec::new();
         for observer in &mut self.clients {
-            if let Completion::Ok(answer) = observer.invoke(&request).await.completion {
-                all.push(self.object.values(&answer));
+            if let Completion::Ok(result) = observer.invoke(&probe.read).await.completion {
+                all.push(probe.count(&result));
             }
-        }
-        if self.object.is_taken() {
-            self.taken.extend(all.into_iter().flatten());
-            all = vec![self.taken.clone()];
         }
         all
     }
 
     /// Waits until a node shows a value; returns whether one did.
     pub(super) async fn see(&mut self, key: &str, value: i64, limit: Duration) -> bool {
-        let is_shown = async || self.read(key).await.iter().any(|values| values.contains(&value));
+        let probe = Probe::of(self.object, key, value);
+        let is_shown = async || self.counts(&probe).await.iter().any(|count| *count > 0);
         holds_by(Instant::now() + limit, PERIOD, is_shown).await
-    }
-
-    /// Overwrites the value of a key, and waits until all nodes show the new one; returns whether they do.
-    pub(super) async fn overwrite(&mut self, home: &NodeId, key: &str, value: i64, limit: Duration) -> bool {
-        let request = self.object.write(key, value);
-        let Some(observer) = self.clients.iter_mut().find(|observer| observer.options.home == *home) else {
-            return false;
-        };
-        let is_written = observer.invoke(&request).await.is_ok();
-        let everywhere = vec![[value]; self.clients.len()];
-        is_written
-            && holds_by(Instant::now() + limit, PERIOD, async || self.read(key).await == everywhere).await
-    }
-
-    /// How often the write of `first` took effect. A register was overwritten with `second` in between, so a second effect brings
-    /// `first` back.
-    pub(super) async fn effects(&mut self, key: &str, first: i64, second: i64) -> Effects {
-        let deadline = Instant::now() + AGREEMENT_LIMIT;
-        let (mut before, mut since) = (Effects::Unknown, Instant::now());
-        while Instant::now() < deadline {
-            let shown = self.read(key).await;
-            let present = self.effects_in(&shown, first, second);
-            if present != before {
-                (before, since) = (present, Instant::now());
-            }
-            if present != Effects::Unknown && since.elapsed() >= IS_FINAL_AFTER {
-                return present;
-            }
-            tokio::time::sleep(PERIOD).await;
-        }
-        Effects::Unknown
-    }
-
-    fn effects_in(&self, shown: &[Vec<i64>], first: i64, second: i64) -> Effects {
-        let times = |values: &Vec<i64>| values.iter().filter(|value| **value == first).count();
-        let all_show = |value| shown == vec![[value]; self.clients.len()];
-        match self.object.is_overwritten() {
-            true if all_show(first) => Effects::Two,
-            true if !all_show(second) => Effects::Unknown,
-            false if shown.iter().any(|values| times(values) > 1) => Effects::Two,
-            _ => Effects::One,
-        }
     }
 }

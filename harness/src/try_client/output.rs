@@ -28,6 +28,11 @@ impl Bug {
         summary: "answered `ok`, but the write had no effect",
         advice: "answer `ok` only when the system has confirmed the write, and `info` when no reply came",
     };
+    pub(super) const WRONG_RESULT: Self = Self {
+        summary: "answered `ok` with a wrong result",
+        advice: "an error of the connection is no absent key, empty list or mismatch: answer `info`, or `fail` for a read. Do not \
+                 send a change again, because the second result describes the first effect",
+    };
     pub(super) const SENT_TWICE: Self = Self {
         summary: "sent the write twice",
         advice: "switch off the retries of the driver, and answer `info` when no reply came",
@@ -94,14 +99,28 @@ impl Output<'_> {
         self.line(word, &format!("{}\n{}", lines(exchange), understood(exchange)));
     }
 
-    /// An answer under a fault that is no bug.
-    pub(super) fn answer(&self, fault: &str, exchange: &Exchange) {
-        let text = match &exchange.completion {
-            Completion::Ok(_) => ", and the write took effect".to_owned(),
-            Completion::Fail(why) => format!(", and the write had no effect ({})", clipped(why)),
-            Completion::Info(why) => format!(" ({})", clipped(why)),
-        };
-        self.line(fault, &format!("`{}` after {}{text}", exchange.completion.kind(), seconds(exchange)));
+    /// The answers of functions under a fault that are no bugs: a line for each outcome, with its first exchange.
+    pub(super) fn answers(&self, fault: &str, answers: &[(&str, &Exchange)]) {
+        let mut groups: Vec<(Vec<&str>, &Exchange)> = Vec::new();
+        for (function, exchange) in answers {
+            match groups.iter_mut().find(|(_, first)| first.completion.kind() == exchange.completion.kind()) {
+                Some((functions, _)) if functions.contains(function) => {}
+                Some((functions, _)) => functions.push(function),
+                None => groups.push((vec![function], exchange)),
+            }
+        }
+
+        for (functions, first) in groups {
+            let why = match &first.completion {
+                Completion::Ok(_) => String::new(),
+                Completion::Fail(why) | Completion::Info(why) => format!(" ({})", clipped(why)),
+            };
+            let functions = functions.join("`, `");
+            self.line(
+                fault,
+                &format!("`{functions}` ended `{}` after {}{why}", first.completion.kind(), seconds(first)),
+            );
+        }
     }
 
     /// A bug with the exchange that shows it, and what else was seen.
