@@ -137,7 +137,10 @@ impl Retest {
                 return Ok(BAD);
             }
 
-            let has_doubt = row.result.as_ref().is_some_and(|result| !result.doubts.is_empty());
+            let has_doubt = row
+                .result
+                .as_ref()
+                .is_some_and(|result| !result.new_doubts(&self.plan, &row.planned.cell).is_empty());
             if bug.is_passed_by(&row) && !has_doubt {
                 passed += 1;
                 say(&format!("{passed} of {needed} passed"));

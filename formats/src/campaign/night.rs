@@ -132,7 +132,9 @@ impl Summary {
         let is_repeat = self.comparison.is_some() && self.plan.retested_by(row.planned.run).is_some();
         match row.status {
             Status::LowCoverage => false,
-            Status::Unknown if is_repeat => row.result.iter().any(|result| !result.doubts.is_empty()),
+            Status::Unknown if is_repeat => {
+                row.result.iter().any(|result| !result.new_doubts(&self.plan, &row.planned.cell).is_empty())
+            }
             _ => true,
         }
     }
@@ -216,7 +218,10 @@ fn had_failed(plan: &PlanHeader, planned: &PlannedRun, result: Option<&RunResult
 fn absent(known: &Known, runs: &[Row]) -> u32 {
     let own = || runs.iter().filter(|row| row.planned.cell.is_meant_by(&known.cell));
 
-    let mut symptoms = own().flat_map(|row| &row.result).flat_map(RunResult::symptoms);
+    let results = || own().flat_map(|row| &row.result);
+    let doubts = results().flat_map(|result| &result.doubts).filter(|doubt| doubt.has_symptom());
+    let mut symptoms =
+        results().flat_map(RunResult::symptoms).chain(doubts.map(|doubt| doubt.symptom.clone()));
     if symptoms.any(|symptom| known.covers(&symptom)) {
         return 0;
     }

@@ -6,8 +6,9 @@ use serde::{Deserialize, Serialize};
 use super::past::has_started;
 use super::plan::RunResult;
 use super::summary::{Row, Status};
+use super::symptom::IncidentSummary;
 
-/// Whether a run with a violation has met its requirements. Each text says what is lacking, in a sentence.
+/// Whether a run with a violation or a doubt has met its requirements. Each text says what is lacking, in a sentence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state", content = "detail", rename_all = "kebab-case")]
 pub enum Fulfilment {
@@ -77,6 +78,10 @@ impl Row {
             Some(Fulfilment::Prevented(_) | Fulfilment::Unmet(_) | Fulfilment::Broken(_)) => false,
             None => self.status == Status::Known,
         };
-        has_tested && result.doubts.is_empty() && !result.may_omit(kind)
+
+        // A known doubt hides only its own kind.
+        let is_harmless =
+            |doubt: &IncidentSummary| self.status == Status::Known && doubt.symptom.kind != kind;
+        has_tested && result.doubts.iter().all(is_harmless) && !result.may_omit(kind)
     }
 }

@@ -39,7 +39,7 @@ pub enum Status {
     /// There is no result.
     #[strum(to_string = "not run")]
     NotRun,
-    /// The run decided nothing, or left a doubt.
+    /// The run decided nothing, or left a doubt that is not known.
     Unknown,
     /// Only known failures, and no lack that they do not explain.
     #[strum(to_string = "known to fail")]
@@ -72,10 +72,13 @@ impl Status {
                 Some(Fulfilment::Unmet(_) | Fulfilment::Blamed { .. }) => Self::Unknown,
                 Some(Fulfilment::Met | Fulfilment::Prevented(_)) | None => Self::Known,
             },
+            Self::Unknown if !result.doubts.is_empty() && result.requirements == Some(Fulfilment::Met) => {
+                Self::Known
+            }
             status => status,
         };
         let status = if status == Self::Unknown && is_low { Self::LowCoverage } else { status };
-        if result.doubts.is_empty() { status } else { status.min(Self::Unknown) }
+        if result.new_doubts(plan, &planned.cell).is_empty() { status } else { status.min(Self::Unknown) }
     }
 
     /// What the exit code of a run means.

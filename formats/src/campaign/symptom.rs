@@ -18,7 +18,7 @@ use crate::text::prefixed;
 /// The kind of failure of a run whose expected violation did not appear.
 pub const UNEXPECTED_PASS: &str = "unexpected pass";
 
-/// How many symptoms of one kind keep their evidence in a result, and how many doubts it lists.
+/// How many symptoms of one kind keep their evidence in a result, and how many doubts do.
 const MOST_EXPLAINED: usize = 20;
 
 /// What a result keeps of the incidents of one symptom.
@@ -85,6 +85,11 @@ impl Proofs {
 }
 
 impl IncidentSummary {
+    /// A doubt that only stands for an open requirement has none, so no known entry covers it.
+    pub fn has_symptom(&self) -> bool {
+        self.because.is_none_or(Doubt::has_symptom)
+    }
+
     /// What happened. A doubt begins with its nodes, because long sentences are cut.
     pub fn sentence(&self) -> String {
         let evidence = match self.explanation.as_str() {
@@ -120,6 +125,11 @@ impl RunResult {
         self.outcome == RunOutcome::Violation || self.kind.is_some() || !self.doubts.is_empty()
     }
 
+    /// Its doubts that no known entry covers.
+    pub fn new_doubts<'a>(&'a self, plan: &PlanHeader, cell: &Cell) -> Vec<&'a IncidentSummary> {
+        self.doubts.iter().filter(|doubt| !plan.tolerates_doubt(cell, doubt)).collect()
+    }
+
     /// The fault whose lack one of its doubts stands for. That lack was certain before the run began.
     pub fn missing_fault_of(&self, doubt: &IncidentSummary) -> Option<&MissingFault> {
         let is_named = |missing: &&MissingFault| {
@@ -144,9 +154,14 @@ impl RunResult {
         self.doubts.iter().any(|doubt| doubt.because == Some(Doubt::Starved))
     }
 
-    /// Limits its size, without changing its status. Every violation keeps its symptom, and unknown ones keep their evidence first.
+    /// Limits its size, without changing its status. Every failure keeps its symptom, and unknown ones keep their evidence first.
     pub fn abridge(&mut self, is_tolerated: &dyn Fn(&Symptom) -> bool) {
-        self.doubts.truncate(MOST_EXPLAINED);
+        self.doubts.order_by_key(|one| one.has_symptom() && is_tolerated(&one.symptom));
+        for one in self.doubts.iter_mut().skip(MOST_EXPLAINED) {
+            one.explanation.clear();
+            one.failure = None;
+        }
+
         self.anomalies.order_by_key(|one| is_tolerated(&one.symptom));
 
         let mut counts = BTreeMap::new();
@@ -159,6 +174,12 @@ impl RunResult {
                 one.failure = None;
             }
         }
+    }
+}
+
+impl PlanHeader {
+    pub fn tolerates_doubt(&self, cell: &Cell, doubt: &IncidentSummary) -> bool {
+        doubt.has_symptom() && self.tolerates(cell, &doubt.symptom)
     }
 }
 
@@ -209,7 +230,7 @@ impl<'a> RunSymptom<'a> {
 
         // No other symptom says why a run with only known failures does not count as such.
         let has_lack = row.result.as_ref().is_some_and(|result| {
-            !result.kinds.is_empty() && result.doubts.is_empty() && result.unexplained_lack().is_some()
+            result.new_doubts(plan, &row.planned.cell).is_empty() && result.unexplained_lack().is_some()
         });
         if has_lack && !row.status.is_decided() {
             let symptom = Symptom { kind: row.status.name().to_owned(), ..Symptom::default() };
@@ -217,12 +238,9 @@ impl<'a> RunSymptom<'a> {
         }
 
         for doubt in row.result.iter().flat_map(|result| &result.doubts) {
-            all.push(Self {
-                row,
-                symptom: doubt.symptom.clone(),
-                status: Status::Unknown,
-                incident: Some(doubt),
-            });
+            let status =
+                if plan.tolerates_doubt(&row.planned.cell, doubt) { Status::Known } else { Status::Unknown };
+            all.push(Self { row, symptom: doubt.symptom.clone(), status, incident: Some(doubt) });
         }
         all
     }

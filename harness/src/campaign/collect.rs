@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checker::assertions::covers;
+use checker::incident::{Incident, Standing};
 use checker::{Expect, RunOutcome, Verdict, run_health};
 use formats::campaign::{
-    Cell, Figures, Fulfilment, Goal, PlanHeader, PlannedRun, Purpose, Row, RunCoverage, RunResult, SCHEMA,
-    Status, Symptom,
+    Cell, Figures, Fulfilment, Goal, IncidentSummary, PlanHeader, PlannedRun, Purpose, Row, RunCoverage,
+    RunResult, SCHEMA, Status, Symptom,
 };
 use formats::crash_test::Sweep;
 use formats::run::StoredVerdict;
@@ -81,7 +82,7 @@ fn coverage(paths: &RunPaths, result: &RunResult) -> Option<RunCoverage> {
     let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
 
     let is_low = match remainder {
-        Some(rest) => rest.outcome == RunOutcome::Unknown && rest.lacks_coverage && result.doubts.is_empty(),
+        Some(rest) => rest.outcome == RunOutcome::Unknown && rest.lacks_coverage,
         None => {
             verdict.outcome == RunOutcome::Unknown
                 && !verdict.coverage.missing.is_empty()
@@ -216,16 +217,21 @@ fn private_values(paths: &RunPaths, result: &RunResult) -> Vec<String> {
     distinct(reports::published::texts(result).iter().flat_map(|text| private.parts_of(text)))
 }
 
-/// What a run with violations has tested besides.
+/// What a run with violations, or with doubts that can be known, has tested besides.
 fn fulfilment(stored: &StoredVerdict) -> Option<Fulfilment> {
     let verdict = &stored.verdict;
-    if verdict.outcome != RunOutcome::Violation {
+    let has_symptom = |one: &Incident| matches!(one.standing, Standing::Doubt(why) if why.has_symptom());
+    let is_in_doubt = verdict.outcome == RunOutcome::Unknown && stored.incidents.iter().any(has_symptom);
+    if verdict.outcome != RunOutcome::Violation && !is_in_doubt {
         return None;
     }
     if let Some(remainder) = &stored.remainder {
         let reason = remainder.reason.clone();
         let is_broken = remainder.outcome == RunOutcome::Infrastructure;
         return Some(if is_broken { Fulfilment::Broken(reason) } else { Fulfilment::Unmet(reason) });
+    }
+    if is_in_doubt {
+        return Some(Fulfilment::Met);
     }
 
     // A command that fails lacks its success, but has tested as much as one that passes.
@@ -242,9 +248,9 @@ fn fulfilment(stored: &StoredVerdict) -> Option<Fulfilment> {
     })
 }
 
-/// Whether a result with violations would not have passed without them, but has left no doubt.
+/// Whether a result would not have passed without its failures, and no part of its test is in doubt.
 pub(super) fn is_only_unfinished(result: &RunResult) -> bool {
-    !result.kinds.is_empty() && result.doubts.is_empty() && result.unexplained_lack().is_some()
+    result.doubts.iter().all(IncidentSummary::has_symptom) && result.unexplained_lack().is_some()
 }
 
 /// The result of a run that the end of an exploration has stopped. It counts for what it has seen and covered.
@@ -382,8 +388,6 @@ pub(super) fn rounded(seconds: f64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use formats::campaign::IncidentSummary;
-
     use super::*;
     use crate::campaign::plan::CampaignPlan;
     use crate::campaign::plan::tests::inputs;

@@ -546,7 +546,8 @@ impl<'a> Work<'a> {
         if status == Status::Failed && result.outcome != RunOutcome::Violation {
             let text = run_line(header, run, &format!("expected {}, but found none", run.expect));
             self.progress.line("Missed", &text);
-        } else if let (Status::Unknown, Some(doubt)) = (status, result.doubts.first()) {
+        } else if let (Status::Unknown, Some(doubt)) = (status, result.new_doubts(header, &run.cell).first())
+        {
             self.progress.line(word(status), &line(&result.sentence_about(doubt)));
         } else if status < Status::LowCoverage {
             self.progress.line(word(status), &line(&finding(header, run, result)));
@@ -587,7 +588,7 @@ fn is_violation(status: Status) -> bool {
 pub(super) fn is_decided(header: &PlanHeader, run: &PlannedRun, result: &RunResult) -> bool {
     // A known failure does not make up for the part of the run that was cut off.
     let is_known = result.symptoms().iter().all(|symptom| header.tolerates(&run.cell, symptom));
-    if is_known && collect::is_only_unfinished(result) {
+    if is_known && result.new_doubts(header, &run.cell).is_empty() && collect::is_only_unfinished(result) {
         return false;
     }
     result.has_failure() || result.code == exit::VALID

@@ -168,8 +168,9 @@ impl<'a> Finding<'a> {
         }
     }
 
+    /// A known doubt is listed with the known failures.
     pub(crate) fn is_doubt(&self) -> bool {
-        self.occurrences.first().is_some_and(RunSymptom::is_doubt)
+        self.occurrences.first().is_some_and(|one| one.is_doubt() && one.status != Status::Known)
     }
 
     /// Whether an earlier campaign had it.

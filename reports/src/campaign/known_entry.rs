@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use checker::assertions::covers;
 use checker::symptom::can_have_name;
-use formats::campaign::{Known, PlanHeader, RunSymptom, Status, Summary, Symptom};
+use formats::campaign::{IncidentSummary, Known, PlanHeader, RunSymptom, Status, Summary, Symptom};
 use jiff::ToSpan;
 
 use super::accepting;
@@ -27,13 +27,14 @@ pub(crate) struct KnownEntry {
 }
 
 impl KnownEntry {
-    /// `None` unless the finding is a violation that fails the campaign.
+    /// `None` unless the finding is a violation that fails the campaign, or a doubt with a symptom.
     pub(crate) fn of(finding: &Finding<'_>, summary: &Summary) -> Option<Self> {
         let plan = &summary.plan;
         let mut offered = Vec::new();
         for one in &finding.occurrences {
             let has_entry = plan.known_in(one.cell()).any(|known| known.covers(&one.symptom));
-            if one.status == Status::Failed && !has_entry {
+            let is_doubt = one.is_doubt() && one.incident.is_some_and(IncidentSummary::has_symptom);
+            if (one.status == Status::Failed || is_doubt) && !has_entry {
                 offered.extend(tolerating(one, plan));
             }
             offered.extend(accepting::entries(summary, one));
@@ -64,7 +65,7 @@ fn tolerating(one: &RunSymptom<'_>, plan: &PlanHeader) -> Vec<Known> {
 
     // A node that did not start stands for all anomalies of its run.
     let symptoms = match &one.row.result {
-        Some(result) if !one.is_anomaly() => result.symptoms(),
+        Some(result) if !one.is_anomaly() && !one.is_doubt() => result.symptoms(),
         _ => vec![one.symptom.clone()],
     };
     symptoms

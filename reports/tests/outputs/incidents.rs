@@ -6,7 +6,8 @@ use checker::incident::Doubt;
 use expect_test::expect;
 use formats::campaign::stored::open_summary;
 use formats::campaign::{
-    IncidentSummary, Known, PlanHeader, PlannedRun, RunResult, Status, Summary, Symptom, summarize,
+    Fulfilment, IncidentSummary, Known, PlanHeader, PlannedRun, RunResult, Status, Summary, Symptom,
+    summarize,
 };
 use history::NodeId;
 use jiff::civil::date;
@@ -348,6 +349,52 @@ fn doubt_beside_known_and_expected_violations_is_unknown_and_is_shown() {
             assert!(text.contains("In doubt on n3: ") && text.contains("It answered 503."), "{text}");
         }
     }
+}
+
+/// A run whose only failure is a doubt of the kind [`KIND`].
+fn in_doubt(because: Doubt, requirements: Fulfilment) -> RunResult {
+    let doubt = IncidentSummary { symptom: test("a"), because: Some(because), ..IncidentSummary::default() };
+    let requirements = Some(requirements);
+    RunResult { outcome: RunOutcome::Unknown, code: 3, doubts: vec![doubt], requirements, ..passed() }
+}
+
+#[test]
+fn entry_covers_a_doubt_with_a_symptom_and_no_open_requirement() {
+    let unmet = Fulfilment::Unmet("No fault had an effect.".into());
+    for (name, result, expected) in [
+        ("a", in_doubt(Doubt::NotRepeated, Fulfilment::Met), Status::Known),
+        ("b", in_doubt(Doubt::NotRepeated, Fulfilment::Met), Status::Unknown),
+        ("a", in_doubt(Doubt::NotRepeated, unmet), Status::Unknown),
+        ("a", in_doubt(Doubt::Untested, Fulfilment::Met), Status::Unknown),
+        ("a", in_doubt(Doubt::Starved, Fulfilment::Met), Status::Unknown),
+        ("a", with_doubt(in_doubt(Doubt::NotRepeated, Fulfilment::Met), "unresponsive"), Status::Unknown),
+    ] {
+        let summary = night(None, &[entry(Some(name))], std::slice::from_ref(&result));
+        assert_eq!(summary.outcome, expected, "{name}: {:?}", result.doubts);
+    }
+}
+
+#[test]
+fn page_offers_an_entry_only_for_a_doubt_with_a_symptom_and_then_lists_it_as_known() {
+    let files = |known: &[Known], because| {
+        render(&night(None, known, &[in_doubt(because, Fulfilment::Met)]), "").unwrap()
+    };
+    assert!(files(&[], Doubt::NotRepeated).html.contains("Mark as known"));
+    assert!(!files(&[], Doubt::Untested).html.contains("Mark as known"));
+
+    let known = files(&[entry(Some("a"))], Doubt::NotRepeated);
+    assert!(known.markdown.contains("### Known failures") && !known.markdown.contains("### Doubts"));
+    assert!(known.junit.contains("<skipped") && !known.html.contains("Mark as known"));
+}
+
+#[test]
+fn many_known_doubts_hide_no_other() {
+    let mut result = in_doubt(Doubt::NotRepeated, Fulfilment::Met);
+    result.doubts = vec![result.doubts[0].clone(); 30];
+    result.doubts[29].symptom = test("b");
+
+    result.abridge(&|symptom| *symptom == test("a"));
+    assert_eq!(night(None, &[entry(Some("a"))], &[result]).outcome, Status::Unknown);
 }
 
 #[test]

@@ -159,7 +159,8 @@ fn of_runs<'a>(summary: &'a Summary, comparison: &Comparison) -> Option<Cause<'a
 
     let doubt = summary.with(Status::Unknown).find_map(|row| {
         let result = row.result.as_ref()?;
-        let doubt = result.doubts.iter().find(|doubt| result.missing_fault_of(doubt).is_none())?;
+        let mut doubts = result.new_doubts(&summary.plan, &row.planned.cell).into_iter();
+        let doubt = doubts.find(|doubt| result.missing_fault_of(doubt).is_none())?;
         Some(Cause::Doubt(row, doubt))
     });
     doubt.or_else(|| summary.with(Status::Unknown).find(|row| summary.counts(row)).map(Cause::Uncovered))
