@@ -116,7 +116,7 @@ class Connection(BaseHTTPRequestHandler):
 
     def answer(self, status: int, body: str) -> None:
         self.send_response(status)
-        self.send_header("Content-Length", str(len(body)))
+        self.send_header("Content-Length", str(len(body.encode())))
         self.end_headers()
         self.wfile.write(body.encode())
 

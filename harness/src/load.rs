@@ -12,8 +12,10 @@ mod keepers;
 mod last_writes;
 mod late_answers;
 pub(crate) mod limits;
+pub(crate) mod old_data;
 pub(crate) mod overhead;
 mod pause;
+mod responses;
 mod session;
 mod speed;
 pub(crate) mod stop;
@@ -52,6 +54,7 @@ use workloads::{Client, Completion, Feature, Invocation, Template, Variation, Wo
 use self::answers::{Answers, EndedWrite};
 use self::home::Home;
 use self::late_answers::LateAnswers;
+use self::responses::Responses;
 pub(crate) use self::session::Session;
 use self::speed::FirstLatencies;
 use self::stop::{Reason, Stop};
@@ -105,6 +108,7 @@ pub(crate) struct Load {
     /// The start of the last write that succeeded; of any operation, if the workload only reads.
     pub(crate) progress: Served,
     pub(crate) answers: Answers,
+    pub(crate) responses: Responses,
     request_timeout: Duration,
     /// The highest process that has performed an operation.
     last_process: AtomicU32,
@@ -204,6 +208,7 @@ impl Load {
             writes: WriteStreak::new(plan),
             progress: Served::default(),
             answers: Answers::default(),
+            responses: Responses::default(),
             request_timeout: plan.target.request_timeout(),
             last_process: first_process.into(),
             paused_ns: 0.into(),

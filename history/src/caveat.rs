@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Nanos, NodeId, Note, Topic};
+use crate::{Nanos, NodeId, Note, Process, Topic};
 
 /// One entry of `caveats` in `run.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -183,6 +183,22 @@ pub enum Caveat {
         /// Complete sentences.
         detail: String,
     },
+    /// Before the load, a value or a key of varied data was acknowledged, and a client of the user read something else.
+    ChangedSample {
+        /// What was sent: `a value of 256 bytes`.
+        sample: String,
+        /// Complete sentences.
+        detail: String,
+    },
+    /// Changes ended `ok` with another response than most of their function. It is shown only with a proof that has one of them.
+    UnusualResponse {
+        /// The first of these responses, in quotes. The others differ from it in numbers and ids.
+        response: String,
+        /// The process and the start of each operation.
+        operations: Vec<(Process, Nanos)>,
+    },
+    /// The processes that listened for the clients of a node have ended by themselves, and the command of the node went on.
+    ServerExit(ServerExit),
     /// After a heal, TCP waited before it sent again what the switch had dropped.
     Retransmissions {
         /// Each from the heal to the first packet of a connection, in ascending order.
@@ -193,6 +209,22 @@ pub enum Caveat {
         /// The faults, as named on the command line.
         faults: Vec<String>,
     },
+}
+
+/// The circumstances of a [`Caveat::ServerExit`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServerExit {
+    /// When it was noticed.
+    pub time: Nanos,
+    /// The name of the node.
+    pub node: NodeId,
+    /// When another process listened in their place, unless the node was restarted or the run ended before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaced: Option<Nanos>,
+    /// Whether a fault had just hit the node, its links or a role that it needs.
+    pub follows_fault: bool,
+    /// Whether the node has `restart = "always"`.
+    pub always_restarts: bool,
 }
 
 /// What the lines of [`Caveat::Logged`] say.

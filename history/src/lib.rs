@@ -52,7 +52,7 @@ pub mod time;
 pub mod timeline;
 pub mod values;
 
-pub use caveat::{Caveat, LineSort, MissingFault};
+pub use caveat::{Caveat, LineSort, MissingFault, ServerExit};
 pub use columns::Operations;
 pub use declined::Declined;
 pub use event::{Event, EventKind, Header, NodeId, Process};

@@ -66,13 +66,13 @@ mod long {
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
-    fn changed_sample_heads_a_green_night_and_try_prints_the_same_table() {
+    fn changed_sample_leaves_a_night_undecided_and_try_prints_the_same_table() {
         const TABLE: [&str; 2] = ["[limits]\n", r#"value_characters = ["punctuation","control","unicode"]"#];
         let machine = careless();
         assert_has(&machine.run(0, "try careless.toml"), &TABLE);
 
         let night = "campaign --target careless.toml --explore --workload register --faults none --time-limit 2s --out night";
-        assert_has(&machine.run(0, &format!("{night} {OF_RUNS}")), &["A sample came back changed"]);
+        assert_has(&machine.run(3, &format!("{night} {OF_RUNS}")), &["changed sample", "[limits]"]);
         assert_has(&machine.dir.read("night/summary.md"), &TABLE);
     }
 

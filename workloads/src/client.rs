@@ -94,6 +94,11 @@ pub trait Client: Send {
         None
     }
 
+    /// The status and the body of the last response, if a description has decided what it means.
+    fn response(&self) -> Option<(u16, &[u8])> {
+        None
+    }
+
     /// The name, index or address by which the last response refers to another node.
     fn leader_hint(&self) -> Option<String> {
         None

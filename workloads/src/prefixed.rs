@@ -67,6 +67,10 @@ impl Client for Prefixed {
         self.client.explanation(&self.sent(request))
     }
 
+    fn response(&self) -> Option<(u16, &[u8])> {
+        self.client.response()
+    }
+
     fn leader_hint(&self) -> Option<String> {
         self.client.leader_hint()
     }

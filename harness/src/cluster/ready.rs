@@ -181,6 +181,9 @@ impl RunCluster {
 
         match self.missing_text(node) {
             _ if self.processes.is_external(node) => format!("{} does not answer", self.shown_address(node)),
+            _ if let Some(time) = self.processes.server_exit(node) => {
+                format!("its server stopped listening at {time} while its command went on; nothing listened")
+            }
             _ if !self.listens(node) => "it does not listen on its port".to_owned(),
             Some(text) => format!("no log has the text `{text}`"),
             None => self.failed_health_check(node).unwrap_or_else(|| "it is not ready".to_owned()),

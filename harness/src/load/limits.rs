@@ -1,7 +1,7 @@
 //! Finds what a system accepts, without faults and before the load: sizes, characters, and empty values.
 //!
 //! The load sends only what a [probe] has got back. Only a refusal is a limit. Anything else that keeps a kind of data out of
-//! the load also keeps the run from being valid, if the user has asked for that data.
+//! the load also keeps the run from being valid: a changed sample always, and one without a response if the user has asked for that data.
 
 mod probe;
 
@@ -29,9 +29,9 @@ pub(crate) struct FoundLimits {
     pub(crate) limits: Limits,
     /// Why they are below the stated ones.
     pub(crate) caveats: Vec<Caveat>,
-    /// Sentences on samples that were neither returned nor refused.
+    /// Sentences on samples that got no response.
     pub(crate) problems: Vec<String>,
-    /// The same samples, also if they are only remarks.
+    /// These, also if they are only remarks, and the changed ones.
     pub(crate) failed: Option<FailedSamples>,
 }
 
@@ -42,6 +42,7 @@ impl FoundLimits {
             prober: Prober::new(plan, cluster),
             caveats: Vec::new(),
             failed: FailedSamples::default(),
+            changed: Vec::new(),
         };
         let mut limits = plan.stated_limits();
 
@@ -50,20 +51,25 @@ impl FoundLimits {
         search.narrow(Part::Value, &mut limits.value_bytes, &mut limits.value_characters).await;
         limits.empty_values = limits.empty_values && limits.has_texts() && search.allows_empty_values().await;
 
-        let Search { mut caveats, mut failed, .. } = search;
-        let mut problems = [&failed.changed[..], &failed.undecided].concat();
-        let Some(first) = problems.first_mut() else {
-            return Self { limits, caveats, problems, failed: None };
-        };
+        let Search { mut caveats, mut failed, changed, .. } = search;
+        if failed == FailedSamples::default() {
+            return Self { limits, caveats, problems: Vec::new(), failed: None };
+        }
 
         failed.limits = table(plan, &limits);
-        *first += &match is_built_in(plan) {
+        let advice = match is_built_in(plan) {
             true => " Look at the logs of the nodes.".to_owned(),
             false => format!(
                 " The cause may be the system or its description. If it is a limit, add `{}` to the table [limits].",
                 failed.limits.join("`, `")
             ),
         };
+        for (sample, seen) in changed.into_iter().zip(&failed.changed) {
+            caveats.push(Caveat::ChangedSample { sample, detail: format!("{seen}{advice}") });
+        }
+
+        let mut problems = failed.undecided.clone();
+        problems.iter_mut().take(1).for_each(|first| *first += &advice);
         if plan.labels.campaign.as_ref().is_some_and(|campaign| campaign.has_chosen_data) {
             caveats.extend(problems.drain(..).map(|detail| Caveat::Remark { detail }));
         }
@@ -131,6 +137,8 @@ struct Search<'a> {
     plan: &'a Plan,
     prober: Prober<'a>,
     failed: FailedSamples,
+    /// What was sent for each of `failed.changed`.
+    changed: Vec<String>,
     caveats: Vec<Caveat>,
 }
 
@@ -219,7 +227,10 @@ impl Search<'_> {
                 let seen = format!("Before any fault, a write with {what} was acknowledged, but {how}.");
                 match is_built_in {
                     true => Caveat::WrongBytes { detail: clean(seen) },
-                    false => return self.failed.changed.push(clean(seen)),
+                    false => {
+                        self.changed.push(what.to_owned());
+                        return self.failed.changed.push(clean(seen));
+                    }
                 }
             }
             Obstacle::Undecided(why) => {

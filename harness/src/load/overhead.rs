@@ -149,6 +149,7 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
         keepers: 0,
         progress: Default::default(),
         answers: Answers::default(),
+        responses: super::Responses::default(),
         request_timeout: Duration::MAX,
         last_process: 0.into(),
         paused_ns: 0.into(),

@@ -131,6 +131,12 @@ impl Session {
                 load.recorder.client(recorded(clock.now(), None, invocation.completed(&completion))).await;
                 self.leader_hint = client.leader_hint().filter(|_| !completion.is_ok());
 
+                if let Completion::Ok(result) = &completion
+                    && let Some(response) = client.response().filter(|_| !invocation.is_read())
+                {
+                    load.responses.add(invocation.function(), result, response, (process, began));
+                }
+
                 // After an error the connection may be in any state.
                 self.client = completion.is_ok().then_some(client);
                 completion

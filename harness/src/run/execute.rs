@@ -44,7 +44,7 @@ use crate::judge::Unrecorded;
 use crate::load::commands::CommandLoad;
 use crate::load::final_reads::follower_refusals;
 use crate::load::stop::{Reason, Stop};
-use crate::load::{Load, join, warm_up, workers};
+use crate::load::{Load, join, old_data, warm_up, workers};
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, aims};
 use crate::progress::Progress;
@@ -187,6 +187,7 @@ impl Run<'_> {
         let ended = self.apply_load(&load, &reach, ends, &baseline, stalls).await?;
         let used = self.heal(ended, &reach, &load, &baseline, stalls).await;
         scenario_client.close().await;
+        load.responses.unusual(&self.plan.secrets()).into_iter().for_each(|one| self.sink.caveat(one));
         let used = AtomicU64::new(used?);
         if self.stop.has(Reason::Broken) {
             return Ok(());
@@ -248,6 +249,9 @@ impl Run<'_> {
             self.sink.caveat(Caveat::OnlyLeaderServes { refusals: refusals.clone(), election_timeout });
         }
 
+        if self.commands.is_none() {
+            old_data::ensure_none(&load, cluster).await?;
+        }
         load.clone().open(&cluster.serving, &refusals).await?;
 
         let answers = self.first_answers(&load, stalls).await;
@@ -492,6 +496,7 @@ impl Run<'_> {
             self.machine.clone(),
             stop.clone(),
         ));
+        watchers.spawn(cluster.processes.clone().watch_servers(self.sink.clone()));
         watchers.spawn(cluster.clone().watch_leader(self.sink.clone()));
         watchers.spawn(nemesis::restart_failed_nodes(cluster.clone(), self.sink.clone()));
         watchers

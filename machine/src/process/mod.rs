@@ -16,6 +16,7 @@ mod logs;
 mod on_failure;
 mod registry;
 mod server;
+mod server_exit;
 mod state;
 mod tolerated;
 mod upgrade;

@@ -39,6 +39,7 @@ impl Processes {
         let sockets = self.listening_sockets(node, address);
         if !self.holders(node, &sockets).is_empty() {
             self.modify(node, |state| state.server_address = Some(address));
+            self.note_listeners(node);
             return ServerLocation::InNode;
         }
 
@@ -78,11 +79,11 @@ impl Processes {
         Some(self.holders(node, &self.listening_sockets(node, address)))
     }
 
-    fn listening_sockets(&self, node: &NodeId, address: SocketAddr) -> BTreeSet<u64> {
+    pub(super) fn listening_sockets(&self, node: &NodeId, address: SocketAddr) -> BTreeSet<u64> {
         self.identity(node).map(|main| procfs::listening_sockets(main.pid, address)).unwrap_or_default()
     }
 
-    fn holders(&self, node: &NodeId, sockets: &BTreeSet<u64>) -> Vec<Identity> {
+    pub(super) fn holders(&self, node: &NodeId, sockets: &BTreeSet<u64>) -> Vec<Identity> {
         let holds_one = |process: &Identity| !procfs::sockets(process.pid).is_disjoint(sockets);
         self.tree(node).into_iter().filter(holds_one).collect()
     }

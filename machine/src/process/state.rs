@@ -17,6 +17,7 @@ use super::excuses::{Disturbance, Excuses};
 use super::grace::Grace;
 use super::logs::NodeLogs;
 use super::on_failure::OnFailure;
+use super::server_exit::Listeners;
 use super::tolerated::Downgrade;
 use super::upgrade::Builds;
 use super::{ProcessError, Processes};
@@ -73,7 +74,11 @@ pub(super) struct NodeState {
     first_crash: Option<ExitStatus>,
     /// Where its server listens for clients, if that identifies the server's processes.
     pub(super) server_address: Option<SocketAddr>,
-    /// Those processes, when the last fault began that they need not survive.
+    /// Its main process and its listeners when it was last found ready, until they are watched.
+    pub(super) ready_listeners: Option<(Identity, Listeners)>,
+    /// The main process whose server has exited without a replacement, and when that was.
+    pub(super) server_exit: Option<(Identity, Nanos)>,
+    /// Its server's processes, when the last fault began that they need not survive.
     pub(super) exposed_servers: Vec<Identity>,
     /// The last process that has outlived such a fault, and the heal of that fault.
     pub(super) survivor: Option<(Identity, std::time::Instant)>,
@@ -353,6 +358,7 @@ impl Processes {
             state.is_restarting = false;
             state.set_ready();
         });
+        self.note_listeners(node);
 
         let outage = Disturbance::Outage(node.clone());
         self.state.send_modify(|state| state.excuses.end(Instant::now(), |_, hit| *hit == outage));

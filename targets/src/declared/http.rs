@@ -6,6 +6,7 @@
 mod hint;
 mod patterns;
 mod place;
+mod refusal;
 mod request;
 mod response;
 mod versions;
@@ -102,6 +103,10 @@ impl Client for HttpClient {
         Some(Response { table: &self.table, call, function, values, answer }.explanation())
     }
 
+    fn response(&self) -> Option<(u16, &[u8])> {
+        self.answer.as_ref().map(|answer| (answer.status, &answer.body[..]))
+    }
+
     fn leader_hint(&self) -> Option<String> {
         self.table.leader_hint.as_ref()?.find(self.answer.as_ref()?)
     }
@@ -121,8 +126,8 @@ pub(crate) struct HttpCall {
     /// names.
     #[serde(default)]
     pub(super) headers: Headers,
-    /// The responses that mean that the operation took effect. Default: `[200, 201, 204]`, unless a JSON body reports
-    /// an error in a field `error`, `errors`, `err` or `Error`.
+    /// The responses that mean that the operation took effect. Default: `[200, 201, 204]`, unless the body reports a
+    /// failure in a common form, such as a field `error` or `"success": false`.
     ok: Option<Answers>,
     /// The responses after which the operation can never take effect. If in doubt, leave a response out. Default: a
     /// status 4xx other than 408 and 499; for a read, every response that is not a result.

@@ -246,7 +246,8 @@ pub(super) struct Description {
     /// The signal that makes an unresponsive server log its stacks. Default: `QUIT` for Go and Java, else none.
     pub(super) stack_signal: Option<StackSignal>,
     /// With `on-failure`, a node that exits with a failure status because of a fault is started again, and that exit
-    /// is not a violation. `always` also restarts and tolerates status 0, without a fault. Default: `no`.
+    /// is not a violation. `always` also restarts and tolerates status 0 without a fault, and lets the command of the
+    /// node replace its server at any time. Default: `no`.
     #[serde(default)]
     pub(super) restart: crate::Restart,
     /// The time limit for the start of the cluster, and of a node. Default: `30s`, or longer if the health check of

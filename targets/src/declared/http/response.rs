@@ -5,14 +5,14 @@ use std::ops::Range;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use reqwest::header::{CONTENT_LENGTH, TRANSFER_ENCODING};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use workloads::Completion;
 use workloads::bytes::UNTERMINATED;
 use workloads::outcome::{Exchange, completion};
 
-use super::HttpCall;
 use super::patterns::{Answers, occurrences};
 use super::place::{Place, decoded, integer};
+use super::{HttpCall, refusal};
 use crate::declared::values::{Values, as_text};
 use crate::declared::{Function, Returns, Table};
 use crate::http::{Answer, unreadable};
@@ -23,11 +23,6 @@ const SUCCESS: [u16; 3] = [200, 201, 204];
 /// Statuses of a request that was not served: redirects, timeouts, the wrong node, overload. The body of such
 /// a response may have the fields of a result with their default values.
 const NOT_SERVED: [u16; 10] = [301, 302, 307, 308, 408, 421, 429, 502, 503, 504];
-
-/// Where JSON-RPC, GraphQL and many other protocols report an error, also with the status 200.
-const ERROR_FIELDS: [&str; 4] = ["error", "errors", "err", "Error"];
-/// What such a field has after a success.
-const NO_ERROR: [&str; 6] = ["", "0", "ok", "none", "null", "success"];
 
 /// What the table says about an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
@@ -65,8 +60,8 @@ enum Rule {
     Contradiction { result: Meaning, error: Meaning },
     #[display("it has a hint, and `fail` does not name it")]
     UnlistedHint,
-    #[display("it has a field `{_0}`, and the table does not name this response")]
-    UnlistedError(&'static str),
+    #[display("it has {_0}, and the table does not name this response")]
+    UnlistedError(String),
     #[display("{_0} names `{_1}`, which is only a part of a number or a word in it")]
     Part(Meaning, String),
     #[display("the table does not name this response")]
@@ -176,18 +171,28 @@ impl Response<'_> {
             (None, None) => match self.call.meaning_of_status(status) {
                 Meaning::Unlisted if !self.function.is_read() && has_hint() => Rule::UnlistedHint,
                 Meaning::Unlisted => Rule::Unlisted,
-                Meaning::Ok if let Some(field) = self.unlisted_error() => Rule::UnlistedError(field),
+                Meaning::Ok if let Some(part) = self.unlisted_error() => Rule::UnlistedError(part),
                 meaning => Rule::Status(meaning, status),
             },
         }
     }
 
-    /// The field with an error in a response that only its status makes a success. An error can be the result of a user's
+    /// What reports a failure in a response that only its status makes a success. An error can be the result of a user's
     /// function, or accompany the previous value of a mismatch.
-    fn unlisted_error(&self) -> Option<&'static str> {
-        let is_result = self.function.returns == Returns::Anything && self.call.value.is_some();
-        let is_decided = is_result || self.call.ok.is_some() || self.call.previous.is_some();
-        if is_decided { None } else { error_field(&self.answer.body) }
+    fn unlisted_error(&self) -> Option<String> {
+        let Self { call, function, answer, values, .. } = self;
+        let is_result = function.returns == Returns::Anything && call.value.is_some();
+        let is_decided = is_result || call.ok.is_some() || call.previous.is_some();
+
+        // These two may say whether there was anything to remove.
+        let was_absent =
+            matches!(function.name, "delete" | "release") && answer.body.trim_ascii() == b"false";
+        if is_decided || was_absent {
+            return None;
+        }
+
+        let is_sent = |word: &str| values.arguments.iter().any(|(_, value)| as_text(value).contains(word));
+        refusal::find(&answer.body, &is_sent)
     }
 
     /// The texts of the table that are in the body. A text does not count where it is part of a longer one:
@@ -323,21 +328,6 @@ impl HttpCall {
         let others = [(Meaning::Fail, &self.fail), (Meaning::Info, &self.info)];
         negative.into_iter().chain(others).chain(self.ok.iter().map(|ok| (Meaning::Ok, ok)))
     }
-}
-
-/// The field in which a JSON body reports an error.
-fn error_field(body: &[u8]) -> Option<&'static str> {
-    let is_error = |value: &Value| match value {
-        Value::Null => false,
-        Value::Bool(has_failed) => *has_failed,
-        Value::Number(code) => code.as_i64() != Some(0),
-        Value::String(text) => !NO_ERROR.iter().any(|word| text.eq_ignore_ascii_case(word)),
-        Value::Array(errors) => !errors.is_empty(),
-        Value::Object(details) => !details.is_empty(),
-    };
-
-    let fields: Map<String, Value> = serde_json::from_slice(body).ok()?;
-    ERROR_FIELDS.into_iter().find(|name| fields.get(*name).is_some_and(is_error))
 }
 
 /// `00000009` stays a text, because the next token may be `0000000a`.

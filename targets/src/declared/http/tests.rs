@@ -255,6 +255,13 @@ fn response_is_not_judged_by_a_part() {
         ("value = '/other?'", "read", timeout, "fail"),
         ("", "write", r#"{"error": null, "errors": [], "err": "OK", "Error": 0}"#, "ok null"),
         ("ok = 200", "write", timeout, "ok null"),
+        ("", "write", "false", "info"),
+        ("", "delete", "false", "ok null"),
+        ("mismatch = 409", "cas", r#"{"success": false}"#, "info"),
+        ("mismatch = 'false'", "cas", r#"{"success": false}"#, "ok false"),
+        ("value = '/value?'", "read", r#"{"status": "error"}"#, "fail"),
+        ("value = '/result'", "read", r#"{"result": 503}"#, "ok 503"),
+        ("value = 'body'", "is-sold", "false", "ok false"),
         ("absent = 'no key'", "read", r#"{"error": "no key"}"#, "ok null"),
         ("value = '/error'", "reserve", r#"{"error": "sold"}"#, r#"ok "sold""#),
     ] {
