@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checker::assertions::covers;
-use checker::incident::{Incident, Standing};
-use checker::{Expect, RunOutcome, Verdict, run_health};
+use checker::{Expect, RunOutcome, Verdict};
 use formats::campaign::{
     Cell, Figures, Fulfilment, Goal, IncidentSummary, PlanHeader, PlannedRun, Purpose, Row, RunCoverage,
     RunResult, SCHEMA, Status, Symptom,
@@ -16,6 +15,8 @@ use formats::run::StoredVerdict;
 use formats::run::stored::read_verdict;
 use history::RunPaths;
 use internal::lists::distinct;
+use judge::incident::{Incident, Standing};
+use judge::run_health;
 use serde_json::Value;
 
 use super::{directory, explore, incidents};
@@ -231,7 +232,7 @@ fn fulfilment(stored: &StoredVerdict) -> Option<Fulfilment> {
         return Some(if is_broken { Fulfilment::Broken(reason) } else { Fulfilment::Unmet(reason) });
     }
     if is_in_doubt {
-        return Some(Fulfilment::Met);
+        return verdict.coverage.missing.is_empty().then_some(Fulfilment::Met);
     }
 
     // A command that fails lacks its success, but has tested as much as one that passes.
