@@ -14,7 +14,9 @@ from pathlib import Path
 from typing import Any
 
 PORT = 8001
-FUNCTIONS = ["read", "write", "cas", "delete", "increment", "sum", "deposit", "balance"]
+FUNCTIONS = ["read", "write", "cas", "delete", "increment", "sum"]
+# A description has to define these, so they are offered only with a bug in the first.
+OWN_FUNCTIONS = ["deposit", "balance"]
 READS = {"read", "sum", "balance"}
 LOCK = threading.Lock()
 
@@ -71,7 +73,8 @@ def main() -> None:
         ThreadingHTTPServer((sys.argv[2], PORT), Handler).serve_forever()
 
     timeout_s = json.loads(sys.stdin.readline())["timeout_ms"] / 1000
-    print(json.dumps({"shakedown": 1, "functions": FUNCTIONS}), flush=True)
+    functions = FUNCTIONS + (OWN_FUNCTIONS if OWN_FUNCTIONS[0] in sys.argv[1] else [])
+    print(json.dumps({"shakedown": 1, "functions": functions}), flush=True)
     for line in sys.stdin:
         operation = json.loads(line)
         bug = next((bug for bug in sys.argv[1].split(",") if bug.startswith(operation["f"] + ":")), "")

@@ -10,7 +10,7 @@ use workloads::{Completion, Invocation, Request};
 
 use super::attempt::{Attempt, Effects, VISIBLE_LIMIT, count_effects};
 use super::cases::{Case, Evidence};
-use super::link::{ClientLink, REQUEST_FOLLOWS};
+use super::link::{ClientLink, FOREVER, REQUEST_FOLLOWS};
 use super::observers::{Observers, PERIOD};
 use super::output::Bug;
 use super::serving::Clients;
@@ -18,8 +18,6 @@ use super::{FIRST_NUMBER, holds_by};
 use crate::cluster::node_client::{Exchange, NodeClient, PAUSE};
 use crate::cluster::object::Object;
 
-/// Longer than any client waits.
-const FOREVER: Duration = Duration::from_secs(3600);
 /// For functions that need a reply before they change anything, replies are delayed by this part of the time limit: a longer delay
 /// would end the operation before it is sent.
 const DELAY_PART: u32 = 5;

@@ -10,6 +10,8 @@ use machine::links::{Endpoint, FaultId, Link, LinkStats, Links, Rule};
 use super::holds_by;
 use crate::cluster::RunCluster;
 
+/// Longer than any client waits.
+pub(super) const FOREVER: Duration = Duration::from_secs(3600);
 /// The time in which a request follows the first bytes of a client.
 pub(super) const REQUEST_FOLLOWS: Duration = Duration::from_millis(20);
 /// The rule that delays or holds.
@@ -42,21 +44,12 @@ impl ClientLink {
 
     /// The connections of the operations are reset before their requests arrive.
     pub(super) async fn losing_requests<T>(&self, limit: Duration, operations: impl Future<Output = T>) -> T {
-        self.losing(&self.requests, limit, operations).await
-    }
-
-    /// They are reset when the node has begun to reply.
-    pub(super) async fn losing_replies<T>(&self, limit: Duration, operations: impl Future<Output = T>) -> T {
-        self.losing(&self.requests.reversed(), limit, operations).await
-    }
-
-    async fn losing<T>(&self, direction: &Link, limit: Duration, operations: impl Future<Output = T>) -> T {
-        let before = self.stats(direction);
-        self.links.impose(HOLDS, direction, Rule::HOLD);
+        let before = self.stats(&self.requests);
+        self.links.impose(HOLDS, &self.requests, Rule::HOLD);
 
         let holds_something = |now: LinkStats| now.bytes_in > before.bytes_in || now.waited > before.waited;
         let interfere = async {
-            if self.until(direction, limit, holds_something).await {
+            if self.until(&self.requests, limit, holds_something).await {
                 tokio::time::sleep(REQUEST_FOLLOWS).await;
                 self.restore().await;
             }
@@ -66,6 +59,24 @@ impl ClientLink {
         answers
     }
 
+    /// They are reset when the node has begun to reply.
+    pub(super) async fn losing_replies<T>(&self, limit: Duration, operations: impl Future<Output = T>) -> T {
+        let replies = self.requests.reversed();
+        let before = self.stats(&replies).bytes_in;
+        self.delay_replies(FOREVER);
+
+        let interfere = async {
+            if self.until(&replies, limit, |now| now.bytes_in > before).await {
+                self.discard().await;
+                self.reset();
+            }
+        };
+        let (answers, ()) = tokio::join!(operations, interfere);
+        self.restore().await;
+        answers
+    }
+
+    /// Unlike a hold, this lets new connections through.
     pub(super) fn delay_replies(&self, delay: Duration) {
         self.links.impose(HOLDS, &self.requests.reversed(), Rule::late(delay, Duration::ZERO));
     }
