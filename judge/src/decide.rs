@@ -79,6 +79,8 @@ impl<'a> Case<'a> {
         all.extend(self.findings.iter().flat_map(|one| seen::checks::of_history(one, evidence, self.limits)));
         all.extend(self.other_findings.iter().flat_map(|one| seen::checks::of_reports(one, evidence)));
         all.extend(seen::processes::all(evidence, timeline));
+        all.extend(seen::servers::all(evidence));
+        all.extend(seen::samples::all(evidence));
         all.extend(seen::examination::all(evidence));
 
         let losses = UndoneSync::all(evidence.entries);

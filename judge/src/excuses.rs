@@ -34,7 +34,7 @@ pub struct Row {
 }
 
 /// What a node does by itself.
-const OF_NODES: &[Sign] = &[Exit, FailedRestart, ForbiddenLine, ChildCrash, ChildAbort, Panic];
+const OF_NODES: &[Sign] = &[Exit, HiddenExit, FailedRestart, ForbiddenLine, ChildCrash, ChildAbort, Panic];
 /// What is not served. None of these is a wrong answer.
 const UNSERVED: &[Sign] = &[Outage, Silence, Refusal, MissingMember, FailedMigration, RefusedFunction];
 
@@ -75,6 +75,10 @@ pub const TABLE: &[Row] = &[
         "a node with `restart`, during a fault of a role that it needs and shortly after it; or a first start that is retried"),
     row(Fact::LostConnection, &[Exit], Covers::Itself, Excused(Excuse::Restart),
         "a node with `restart`, once and without a signal or panic, if a role has answered it nothing since a fault broke their connection"),
+    row(Fact::RestartPolicy, &[HiddenExit], Covers::Itself, Excused(Excuse::Restart),
+        "a node with `restart = \"always\"`, at any time"),
+    row(Fact::RecentFault, &[HiddenExit], Covers::Itself, Excused(Excuse::Fault),
+        "any other node, during a fault of itself, its links or a role that it needs, and shortly after it"),
     row(Fact::StopSignal, &[Exit], Covers::Itself, Excused(Excuse::StopSignal),
         "status 1 of the process that got the stop signal"),
     row(Fact::LongOutage, &[Exit, FailedTest], Covers::Itself, Excused(Excuse::LongOutage),

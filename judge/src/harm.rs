@@ -141,6 +141,8 @@ impl<'a> Harm<'a> {
             }
             Sign::FailedTest
             | Sign::ForbiddenLine
+            | Sign::HiddenExit
+            | Sign::ChangedSample
             | Sign::ChildCrash
             | Sign::ChildAbort
             | Sign::Panic

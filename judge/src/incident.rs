@@ -79,6 +79,10 @@ pub enum Doubt {
     NoAnswer,
     #[strum(to_string = "the system had not served steadily before the first fault")]
     Unsteady,
+    #[strum(to_string = "the command of the node has hidden how its server ended")]
+    HiddenExit,
+    #[strum(to_string = "it may be a limit that the description does not state")]
+    Changed,
     #[strum(to_string = "the test could not begin")]
     NotStarted,
     #[strum(to_string = "a result cannot be read or judged")]
@@ -104,6 +108,8 @@ impl Doubt {
             | Self::StaleConnection
             | Self::Leftovers
             | Self::NoAnswer
+            | Self::HiddenExit
+            | Self::Changed
             | Self::Unsteady
             | Self::FirstStart
             | Self::UnseenSync

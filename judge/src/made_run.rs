@@ -150,6 +150,17 @@ impl Run {
                 });
                 self.events.push(event(0, "started", json!({"node": node, "pid": 7, "generation": 0})));
             }
+            Sign::HiddenExit => self.caveats.push(Caveat::ServerExit(history::ServerExit {
+                time,
+                node: node.clone(),
+                replaced: Some(time + Nanos::from_millis(50)),
+                follows_fault: false,
+                always_restarts: false,
+            })),
+            Sign::ChangedSample => {
+                let detail = format!("The {word} came back changed.");
+                self.caveats.push(Caveat::ChangedSample { sample: word.to_owned(), detail });
+            }
             Sign::FailedRestart => {
                 self.events.push(event(millis, "restart-failed", json!({"node": node, "detail": word})));
             }

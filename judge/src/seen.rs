@@ -4,6 +4,8 @@ pub(crate) mod checks;
 pub(crate) mod examination;
 pub(crate) mod processes;
 pub mod unseen_sync;
+pub(crate) mod samples;
+pub(crate) mod servers;
 pub(crate) mod upgrade;
 
 use checker::Anomaly;
@@ -20,6 +22,8 @@ use crate::{Fact, Span, Timeline, excuses};
 pub enum Sign {
     /// A process of a node has ended by itself.
     Exit,
+    /// The same behind a launch script or a supervisor that went on.
+    HiddenExit,
     FailedRestart,
     /// A node has exited at its start from a crash state, without a signal or a forbidden line.
     RefusedStart,
@@ -45,6 +49,8 @@ pub enum Sign {
     WrongResult,
     /// A crash state still lacked data at the end of the wait, in a workload whose data may come late.
     MissingData,
+    /// A sample of varied data came back changed, which may be a limit of the system or of its client.
+    ChangedSample,
     /// An anomaly in what the nodes report: traces, terms, assertions and messages.
     BrokenInvariant,
     FailedTest,
@@ -57,6 +63,8 @@ impl Sign {
     /// What it means if no row of the table covers it.
     pub fn standing(self) -> Standing {
         match self {
+            Self::HiddenExit => Standing::Doubt(Doubt::HiddenExit),
+            Self::ChangedSample => Standing::Doubt(Doubt::Changed),
             Self::Panic => Standing::Doubt(Doubt::Panic),
             Self::Exit
             | Self::FailedRestart

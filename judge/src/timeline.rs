@@ -46,6 +46,8 @@ pub enum Fact {
     NoQuorum,
     /// The line has a string of `allowed_log`.
     AllowedLine,
+    /// A fault had just hit the node, its links or a role that it needs.
+    RecentFault,
     RestartPolicy,
     /// A role had answered a process nothing since a fault cut their connection, and the process logged no panic.
     LostConnection,

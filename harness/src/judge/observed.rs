@@ -369,6 +369,7 @@ impl Judge {
             varied::describe(&mut findings, operations, data);
         }
         hints::add_retransmissions(&mut findings, run, self.limits(), &observed.caveats);
+        hints::add_unusual_responses(&mut findings, &run.history.operations, &observed.caveats);
         super::command_end::name_tests(&mut findings, &observed.seen, operations);
         findings.extend(unreadable_reads(operations));
         findings.extend(self.bytes(observed, budget));

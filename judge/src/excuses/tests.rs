@@ -141,6 +141,15 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
             let one = || Run::new().with_caveat(errors_after_fault("n2", "not-recovered"));
             vec![one().with_caveat(errors_after_fault("n3", "not-recovered")), one()]
         }
+        Fact::RecentFault | Fact::RestartPolicy if sign == HiddenExit => {
+            let exit = json!({
+                "kind": "server-exit", "time": ms(AT), "node": "n2",
+                "follows_fault": row.fact == Fact::RecentFault, "always_restarts": row.fact == Fact::RestartPolicy,
+            });
+            let excused = || Run::new().with_caveat(exit.clone());
+            vec![excused(), excused().failing(sign, AT, "other")]
+        }
+        Fact::RecentFault => unreachable!("it has no other sign"),
         Fact::RestartPolicy => vec![exit_with("excused_by", 0.into()), failing(sign)],
         Fact::LostConnection => {
             let late = || exit_with("failed_at", "lost-connection".into());
