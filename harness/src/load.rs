@@ -14,9 +14,12 @@ mod late_answers;
 pub(crate) mod limits;
 pub(crate) mod overhead;
 mod pause;
+pub(crate) mod probes;
+pub(crate) mod served;
 mod session;
 mod speed;
 pub(crate) mod stop;
+mod unanswered;
 pub(crate) mod warm_up;
 
 use std::io;
@@ -49,12 +52,14 @@ use workloads::meeting::Meetings;
 use workloads::shape::{Access, LoadShape};
 use workloads::{Client, Completion, Feature, Invocation, Template, Variation, Workload};
 
-use self::answers::{Answers, EndedWrite};
+use self::answers::{Answers, EndedWrite, Failure};
 use self::home::Home;
 use self::late_answers::LateAnswers;
+use self::served::{Ended, ServedFunctions};
 pub(crate) use self::session::Session;
 use self::speed::FirstLatencies;
 use self::stop::{Reason, Stop};
+use self::unanswered::Unanswered;
 use self::warm_up::WriteStreak;
 use crate::cluster::RunCluster;
 use crate::cluster::node_names::NodeNames;
@@ -105,6 +110,13 @@ pub(crate) struct Load {
     /// The start of the last write that succeeded; of any operation, if the workload only reads.
     pub(crate) progress: Served,
     pub(crate) answers: Answers,
+    /// `None` in a run without faults.
+    served: Option<Mutex<ServedFunctions>>,
+    /// How many numbers the [probes] have taken.
+    probed_numbers: AtomicU64,
+    /// The most bytes of a key.
+    key_room: usize,
+    pub(crate) unanswered: Unanswered,
     request_timeout: Duration,
     /// The highest process that has performed an operation.
     last_process: AtomicU32,
@@ -204,6 +216,10 @@ impl Load {
             writes: WriteStreak::new(plan),
             progress: Served::default(),
             answers: Answers::default(),
+            served: (!plan.nemesis.is_empty()).then(Mutex::default),
+            probed_numbers: 0.into(),
+            key_room: plan.target.key_room(),
+            unanswered: Unanswered::default(),
             request_timeout: plan.target.request_timeout(),
             last_process: first_process.into(),
             paused_ns: 0.into(),
@@ -256,6 +272,9 @@ impl Load {
                 }
                 continue;
             };
+            if let (Some(served), Template::Own(own)) = (&self.served, &template) {
+                served.lock().remember_own(own);
+            }
             let is_local = is_local(&invocation);
             let is_write = !is_local && !invocation.is_read();
             if is_write {
@@ -369,6 +388,28 @@ impl Load {
         if let (Some(node), Invocation::Request(request)) = (self.position(node), invocation) {
             self.kept.lock().observe(node, request, completion);
         }
+    }
+
+    /// Notes what the system serves, and which final operations it has left without a response.
+    fn note_service(
+        &self,
+        node: &NodeId,
+        began: Nanos,
+        invocation: &Invocation,
+        completion: &Completion,
+        is_final: bool,
+    ) {
+        let time = self.recorder.clock.now();
+        let is_late = Duration::from(time - began) >= self.request_timeout;
+        if is_final {
+            return self.unanswered.observe(node, invocation, completion, is_late);
+        }
+        let Some(served) = self.served.as_ref().filter(|_| !is_local(invocation)) else { return };
+
+        let failure = Failure::of(completion, is_late);
+        let error = failure.as_ref().map(|failure| &*failure.error);
+        let is_before_faults = self.answers.is_before_faults();
+        served.lock().observe(&Ended { invocation, node, time, error, is_before_faults });
     }
 
     /// The number of workers and keepers.

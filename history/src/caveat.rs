@@ -152,6 +152,34 @@ pub enum Caveat {
         /// Its last error.
         error: String,
     },
+    /// Requests failed for the whole time to recover while no fault was active: those of one function on some keys or through one
+    /// node, or all of them until nodes with [errors](Self::ErrorsAfterFault) were restarted.
+    NotServed {
+        /// The beginning of the attempts.
+        since: Nanos,
+        /// Their end.
+        time: Nanos,
+        /// `None` if the system did not serve at all.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        function: Option<String>,
+        /// `None` if no node served them.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        node: Option<NodeId>,
+        /// The last error of the function.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        error: String,
+        /// Complete sentences, with the keys and the error of each node.
+        detail: String,
+    },
+    /// Whether the requests that were [not served](Self::NotServed) need the nodes that answered with errors.
+    WithoutNodes {
+        /// The end of the attempts that had failed.
+        time: Nanos,
+        /// The nodes with [errors](Self::ErrorsAfterFault).
+        nodes: Vec<NodeId>,
+        /// Whether the other nodes served those requests while these were down. They are not asked if they lack a quorum.
+        others_served: bool,
+    },
     /// A role with `once = true` failed when the upgrade from a baseline ran it again. That is a violation.
     JobFailed {
         /// The end of its last attempt.

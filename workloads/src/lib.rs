@@ -41,6 +41,7 @@ mod prefixed;
 mod promises;
 mod queue;
 pub mod register;
+mod repetition;
 pub mod request;
 mod rw_register;
 pub mod sessions;

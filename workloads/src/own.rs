@@ -9,6 +9,7 @@
 //!
 //! Start reading at [`Definition`].
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -229,6 +230,22 @@ pub struct OwnTemplate {
 impl OwnTemplate {
     pub fn function(&self) -> &'static str {
         self.operation.function()
+    }
+
+    /// The same operation on a key, with the arguments of the first worker's `i`-th template.
+    #[must_use]
+    pub fn again(&self, key: Option<String>, i: u64) -> Self {
+        Self { operation: self.operation.clone(), key, draw: Draw { worker: 0, i, ..self.draw } }
+    }
+
+    /// The other functions that its argument refers to with `{last.F}`.
+    pub fn needs(&self) -> Vec<String> {
+        let names = RefCell::new(Vec::new());
+        self.operation.argument.value(self.draw, |name, _| {
+            names.borrow_mut().push(name.to_owned());
+            Some(Value::Null)
+        });
+        distinct(names.into_inner().into_iter().filter(|name| name != self.function()))
     }
 
     pub(crate) fn request(&self, last: &LastResults) -> Option<Request> {

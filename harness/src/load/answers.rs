@@ -70,12 +70,16 @@ impl Answers {
 
     fn note_usual_error(&self, completion: &Completion) {
         let (Completion::Fail(error) | Completion::Info(error)) = completion else { return };
-        let period = self.faults.get().map(FaultActivity::period);
+        let is_before_faults = self.is_before_faults();
 
         let mut usual = self.usual_errors.lock();
-        if matches!(period, Some(FaultPeriod::BeforeFaults)) && usual.len() < MOST_USUAL_ERRORS {
+        if is_before_faults && usual.len() < MOST_USUAL_ERRORS {
             usual.insert(wording(error));
         }
+    }
+
+    pub(super) fn is_before_faults(&self) -> bool {
+        self.faults.get().map(FaultActivity::period) == Some(FaultPeriod::BeforeFaults)
     }
 
     /// Whether the system gave this error before any fault, so that it is no sign of one.
@@ -104,7 +108,7 @@ impl Answers {
 }
 
 /// The first line of an error without the numbers that follow its status, which may name a leader or a key.
-fn wording(error: &str) -> String {
+pub(super) fn wording(error: &str) -> String {
     let line = error.lines().next().unwrap_or_default();
     let (status, message) =
         line.split_at(line.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(line.len()));

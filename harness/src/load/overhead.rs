@@ -28,6 +28,7 @@ use workloads::{Client, Completion, Feature, Request, Workload};
 
 use super::answers::Answers;
 use super::stop::Stop;
+use super::unanswered::Unanswered;
 use super::{Load, workers};
 use crate::cluster::node_names::NodeNames;
 use crate::exit;
@@ -149,6 +150,10 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
         keepers: 0,
         progress: Default::default(),
         answers: Answers::default(),
+        served: None,
+        probed_numbers: 0.into(),
+        key_room: usize::MAX,
+        unanswered: Unanswered::default(),
         request_timeout: Duration::MAX,
         last_process: 0.into(),
         paused_ns: 0.into(),

@@ -153,6 +153,7 @@ impl Session {
 
         self.observed.learn(invocation, &completion);
         load.observe(&self.home, began, invocation, &completion);
+        load.note_service(&self.home, began, invocation, &completion, is_final);
         if is_listening || matches!(completion, Completion::Info(_)) {
             self.process += self.stride;
         }

@@ -93,6 +93,11 @@ impl Plan {
         self.target.properties().needs_failover && self.roles().serving_nodes().len() > 1
     }
 
+    /// Whether the functions of the load have to be served again after its faults.
+    pub(crate) fn repeats_functions(&self) -> bool {
+        !self.nemesis.is_empty() && self.commands.is_none() && !self.measures_speed()
+    }
+
     fn of_workload(&self) -> Vec<Requirement> {
         let has_faults = !self.nemesis.is_empty();
         let needs = self.workload.requirements(self.time_limit().as_secs_f64());
@@ -101,7 +106,7 @@ impl Plan {
 
         let has_sessions = matches!(self.claim().parse(), Ok(Claim::Sessions | Claim::Session(_)));
         all.extend((has_faults && has_sessions).then_some(Requirement::Session));
-        all.extend((has_faults && self.own_workload().is_some()).then_some(Step::OwnFunctions.into()));
+        all.extend(self.repeats_functions().then_some(Step::OwnFunctions.into()));
         all.extend(self.of_upgrade(&[needs.readers, self.workload.own_readers()].concat()));
         all.extend([
             Step::FinalReads.into(),

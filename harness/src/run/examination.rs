@@ -1,14 +1,16 @@
-//! The examination of a system while no fault is active: whether it serves, and whether each node responds, is healthy, has caught
+//! The examination of a system while no fault is active: whether it serves each function, and whether each node responds, is healthy, has caught
 //! up, has the digest of the others, and lists its members.
 //!
 //! It runs between the steps of the nemesis, before the last restart and after it. Each time it records what it finds, so that
 //! no restart cures a failure unseen. It asks only through [`ExaminedSystem`], and every question waits by the one rule of [`Wait`].
 //! `docs/design/time.md` has the reasons.
 
+mod functions;
 mod health;
 mod members;
 #[cfg(test)]
 mod model;
+mod refusing;
 mod replicas;
 mod responses;
 mod service;
@@ -29,7 +31,8 @@ use targets::Replica;
 use self::health::CheckedRole;
 use self::service::{NOT_RECOVERED, Outage};
 pub(super) use self::system::{ExaminedRole, ExaminedSystem, LastHeal, NoResponse, Observation, Report};
-pub(super) use self::wait::{MOST_LIMITS, Wait};
+pub(super) use self::wait::MOST_LIMITS;
+use self::wait::Wait;
 use crate::progress::Progress;
 
 /// When an examination takes place.
@@ -77,6 +80,11 @@ pub(super) fn can_show(sought_kind: Option<&str>) -> bool {
     sought_kind.is_none_or(|kind| kind == NOT_RECOVERED || kinds.contains(&kind))
 }
 
+/// Whether the functions of the load are asked for: an attempt of `--shrink` may look for something else.
+pub(super) fn seeks_functions(sought_kind: Option<&str>) -> bool {
+    sought_kind.is_none_or(|kind| kind == NOT_RECOVERED)
+}
+
 /// The times of a system from which the limits of the questions follow.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Times {
@@ -107,6 +115,8 @@ pub(super) struct Earlier {
     stalled: Duration,
     /// The processes whose failure is recorded. Asking them again would take the whole limit each time.
     failed: Vec<(Question, NodeId, Option<Identity>)>,
+    /// The functions of the user whose refusal is recorded as one that may be a result.
+    declined: BTreeSet<&'static str>,
     /// When each node last passed each question. A later failure has begun after that.
     passed: BTreeMap<(Question, NodeId), Nanos>,
 }
@@ -121,13 +131,15 @@ pub(super) struct Found {
     excused: Vec<NodeId>,
 }
 
-/// One examination. Dropping any of its futures loses nothing that was decided.
+/// One examination. Dropping any of its futures loses nothing that was decided, unless `restarting` is locked.
 pub(super) struct Examination<'a, S> {
     pub(super) system: &'a S,
     pub(super) moment: Moment,
     pub(super) times: Times,
     pub(super) first: &'a FirstAnswers,
     pub(super) earlier: &'a Mutex<Earlier>,
+    /// Locked while nodes are restarted after an outage. The load must not end then: its examination would be dropped with the outage.
+    pub(super) restarting: &'a tokio::sync::Mutex<()>,
     /// The only kind of anomaly that counts, in an attempt of `--shrink`.
     pub(super) sought_kind: Option<&'a str>,
     pub(super) progress: &'a Progress,
@@ -193,15 +205,6 @@ impl<S: ExaminedSystem> Examination<'_, S> {
         } else {
             replicas.await;
         }
-    }
-
-    /// Returns whether there were any. One at a time, so that the quorum stays.
-    async fn restart_excused(&self) -> bool {
-        let excused = std::mem::take(&mut self.found.lock().excused);
-        for node in &excused {
-            self.system.restart(node).await;
-        }
-        !excused.is_empty()
     }
 
     /// The time to recover from now on. It grows by the length of a recent fault, because clients and peers back off.
@@ -270,24 +273,5 @@ impl<S: ExaminedSystem> Examination<'_, S> {
 
     fn note_failure(&self, question: Question, node: &NodeId) {
         self.earlier.lock().failed.push((question, node.clone(), self.system.process(node)));
-    }
-
-    /// A node that may exit under a fault may also refuse all work until it is restarted. It may not hang.
-    async fn excuse(&self, node: &NodeId, anomaly: &str) -> bool {
-        if !self.system.may_have_exited(node) {
-            return false;
-        }
-        let Some(error) = self.system.error_of(node).await else { return false };
-
-        let time = self.system.now();
-        let caveat =
-            Caveat::ErrorsAfterFault { time, node: node.clone(), anomaly: anomaly.to_owned(), error };
-        self.system.record(Observation::Caveat(caveat)).await;
-
-        let excused = &mut self.found.lock().excused;
-        if !excused.contains(node) {
-            excused.push(node.clone());
-        }
-        true
     }
 }

@@ -13,7 +13,7 @@ mod recording;
 mod upgrade;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -121,6 +121,8 @@ struct Baseline {
     refusals: Vec<String>,
     answers: FirstAnswers,
     examinations: Mutex<Earlier>,
+    /// See [`Examination::restarting`](super::examination::Examination::restarting).
+    restarting: tokio::sync::Mutex<()>,
 }
 
 /// A load whose time is over. Its faults are still active, and its last requests may wait for them to end.
@@ -195,22 +197,23 @@ impl Run<'_> {
         self.examine_builds();
 
         let serves = self.examine_service(&load, &baseline, stalls, &used).await?;
-        let used = used.into_inner();
 
         if self.plan.measures_speed() {
-            return Ok(self.examine_nodes(&load, &baseline, stalls, serves).await?);
+            return Ok(self.examine_nodes(&load, &baseline, stalls, serves, &used).await?);
         }
 
         // The nodes are examined also if this fails.
         let began = std::time::Instant::now();
         let read = match (self.wait_for_background(&load).await, &self.commands) {
             (Ok(()), Some(commands)) => self.final_commands(commands, serves).await,
-            (Ok(()), None) => self.final_reads(&load, used, baseline.refusals.clone(), serves).await,
+            (Ok(()), None) => {
+                self.final_reads(&load, used.load(Ordering::Relaxed), baseline.refusals.clone(), serves).await
+            }
             (Err(error), _) => Err(error),
         };
-        self.report_starved_reads(began);
+        self.report_starved_reads(&load, began);
 
-        self.examine_nodes(&load, &baseline, stalls, serves).await?;
+        self.examine_nodes(&load, &baseline, stalls, serves, &used).await?;
         read
     }
 
@@ -375,9 +378,18 @@ impl Run<'_> {
             }
             std::future::pending().await
         };
+        let over = async {
+            tokio::select! {
+                () = extension.over(ends) => {}
+                () = stop.load_over() => {}
+            }
+            let _no_restart = baseline.restarting.lock().await;
+            if !stop.is_load_over() {
+                stop.request(Reason::LoadComplete);
+            }
+        };
         tokio::select! {
-            () = extension.over(ends) => stop.request(Reason::LoadComplete),
-            () = stop.load_over() => {}
+            () = Box::pin(over) => {}
             () = Box::pin(examinations) => {}
         }
         let lasted = begin.elapsed();

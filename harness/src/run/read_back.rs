@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use anyhow::Context;
 use history::{NodeId, Operations, Outcome, read_history};
-use machine::wait::Deadline;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::sleep;
 use workloads::durability::Written;
 
+use super::settle_time::SettleTime;
 use crate::load::final_reads::FinalReads;
 use crate::load::stop::Reason;
 use crate::load::{Load, Session, join};
@@ -39,7 +39,7 @@ pub(super) async fn perform(
     let mut reader = ReadBack::open(load, reads, nodes, history, keys).await?;
     reader.round().await?;
 
-    let deadline = Deadline::after(settle);
+    let deadline = SettleTime::of(settle);
     let mut pause = FIRST_PAUSE;
     let mut has_waited = false;
     while !reader.is_complete() && !reader.reads.stop.has(Reason::Broken) {

@@ -12,9 +12,12 @@ use targets::{Replica, StatusFields};
 use tokio::time::{Instant, sleep};
 
 use super::{ExaminedRole, ExaminedSystem, LastHeal, NoResponse, Observation};
+use crate::load::probes::{Attempt, Probe, ProbedKey, Refusal, Sample};
+use crate::load::served::Usual;
 
 pub(super) const NEVER: Duration = Duration::MAX;
 pub(super) const LEADER_INDEX: u64 = 1000;
+pub(super) const SAMPLED_KEYS: u64 = 16;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The default is a node that has nothing to recover from. Times count from the creation of the model, without stalls.
@@ -32,7 +35,25 @@ pub(super) struct Node {
     pub(super) other_digest_until: Duration,
     pub(super) forgets_n2_until: Duration,
     pub(super) may_have_exited: bool,
+    pub(super) has_met_later_fault: bool,
+    /// Until then, it refuses `cas` on these keys, or leaves it unanswered.
+    pub(super) stuck_until: Duration,
+    pub(super) stuck_keys: Range<u64>,
+    pub(super) hangs_on_stuck_keys: bool,
+    /// Whether it gave the same error before the faults.
+    pub(super) usual: Usual,
+    pub(super) is_down: bool,
     pub(super) restarts: i32,
+}
+
+/// What the requests through the other nodes need of `n3`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Dependence {
+    None,
+    /// They fail while it runs and refuses, as if it held a lock.
+    WhileItRuns,
+    /// They also fail while it is down, as with a primary without failover or a shard.
+    Always,
 }
 
 pub(super) struct Model {
@@ -43,6 +64,11 @@ pub(super) struct Model {
     /// A time that is lost to other processes. The nodes do not get on in it, but they answer.
     pub(super) starved: Range<Duration>,
     pub(super) has_leader: bool,
+    pub(super) names_leader: bool,
+    pub(super) dependence: Dependence,
+    pub(super) quorum: usize,
+    /// Whether all nodes have served each function before the faults.
+    pub(super) all_have_served: bool,
     pub(super) n2_was_added_again: Option<bool>,
     pub(super) heal: Mutex<LastHeal>,
     pub(super) last_write: Mutex<Option<Nanos>>,
@@ -58,6 +84,10 @@ impl Model {
             stall: Range::default(),
             starved: Range::default(),
             has_leader: true,
+            names_leader: true,
+            dependence: Dependence::None,
+            quorum: 2,
+            all_have_served: true,
             n2_was_added_again: None,
             heal: Mutex::default(),
             last_write: Mutex::default(),
@@ -88,6 +118,17 @@ impl Model {
             sleep(self.stall.end - self.began.elapsed()).await;
         }
         (!is_silent).then(|| (self.node(node), self.time()))
+    }
+
+    /// The node whose behaviour a request through this one meets.
+    fn deciding(&self, own: Node) -> Node {
+        let n3 = self.node(&NodeId::numbered(3));
+        match self.dependence {
+            _ if own.is_down => own,
+            Dependence::Always => n3,
+            Dependence::WhileItRuns if !n3.is_down => n3,
+            Dependence::WhileItRuns | Dependence::None => own,
+        }
     }
 
     fn time(&self) -> Duration {
@@ -136,21 +177,30 @@ impl ExaminedSystem for Model {
         vec![ExaminedRole {
             nodes: all_nodes(),
             serves_clients: true,
+            quorum: self.quorum,
             reports,
             confirms_index: self.has_leader,
         }]
     }
 
-    fn is_member(&self, _: &NodeId) -> bool {
-        true
+    fn is_member(&self, node: &NodeId) -> bool {
+        !self.node(node).is_down
     }
 
     fn process(&self, node: &NodeId) -> Option<Identity> {
         Some(Identity { pid: self.node(node).restarts, start_time: 0 })
     }
 
+    fn was_exposed(&self, node: &NodeId) -> bool {
+        self.node(node).may_have_exited
+    }
+
     fn may_have_exited(&self, node: &NodeId) -> bool {
         self.node(node).may_have_exited
+    }
+
+    fn has_met_later_fault(&self, node: &NodeId) -> bool {
+        self.node(node).has_met_later_fault
     }
 
     fn was_added_again(&self, node: &NodeId) -> Option<bool> {
@@ -166,15 +216,69 @@ impl ExaminedSystem for Model {
     }
 
     async fn request(&self, _: usize, node: &NodeId) -> Result<(), String> {
-        match self.ask(node).await {
-            Some((own, time)) if time >= own.refuses_until => Ok(()),
+        match self.ask(node).await.map(|(own, time)| (self.deciding(own), time)) {
+            Some((own, time)) if time >= own.refuses_until && !own.is_down => Ok(()),
             Some(_) => Err(format!("{node}: 503")),
             None => Err(format!("{node}: timeout")),
         }
     }
 
-    async fn workload_serves(&self, _: Nanos, _: Duration) -> Result<(), String> {
-        Ok(())
+    fn awaits_load(&self, _: Nanos) -> bool {
+        false
+    }
+
+    fn failure_of_load(&self, _: Nanos) -> Option<(String, String)> {
+        None
+    }
+
+    fn own_functions(&self) -> bool {
+        false
+    }
+
+    fn client_nodes(&self) -> Vec<NodeId> {
+        all_nodes()
+    }
+
+    fn probes(&self, _: Sample) -> Vec<Probe> {
+        let on_keys = (0..SAMPLED_KEYS).map(|key| (ProbedKey::New(key), None, key >= SAMPLED_KEYS / 2));
+        let nodes = all_nodes().into_iter().filter(|_| self.all_have_served);
+        let places = on_keys.chain(nodes.map(|node| (ProbedKey::Any, Some(node), false)));
+
+        let of_place = |(key, node, is_optional): (ProbedKey, Option<NodeId>, bool)| {
+            [(0, "write"), (1, "cas")].map(|(kind, function)| Probe {
+                kind,
+                function,
+                key,
+                node: node.clone(),
+                is_optional,
+            })
+        };
+        places.flat_map(of_place).collect()
+    }
+
+    fn probes_at_once(&self) -> usize {
+        6
+    }
+
+    async fn attempt(&self, probe: &Probe, node: &NodeId) -> Attempt {
+        let key = if let ProbedKey::New(key) = probe.key { key } else { SAMPLED_KEYS - 1 };
+        let refusal = |error: &str| Refusal {
+            key: Some(format!("k{key}")),
+            error: error.to_owned(),
+            ..Refusal::default()
+        };
+        let Some((own, time)) = self.ask(node).await else { return Attempt::Refused(refusal("timeout")) };
+
+        let own = self.deciding(own);
+        let is_stuck = probe.function == "cas" && own.stuck_keys.contains(&key) && time < own.stuck_until;
+        if is_stuck && own.hangs_on_stuck_keys {
+            sleep(REQUEST_TIMEOUT).await;
+            return Attempt::Refused(refusal("timeout"));
+        }
+        if is_stuck || own.is_down || time < own.refuses_until {
+            return Attempt::Refused(Refusal { is_prompt: true, usual: own.usual, ..refusal("503") });
+        }
+        Attempt::Served
     }
 
     async fn error_of(&self, node: &NodeId) -> Option<String> {
@@ -203,7 +307,7 @@ impl ExaminedSystem for Model {
     }
 
     async fn leading_replica(&self, role: &ExaminedRole) -> Option<(NodeId, Replica)> {
-        let leader = self.leader(role).await?;
+        let leader = self.leader(role).await.filter(|_| self.names_leader)?;
         let replica = self.replica(&leader).await?;
         Some((leader, replica))
     }
@@ -231,8 +335,11 @@ impl ExaminedSystem for Model {
         Some(Ok(all_nodes().into_iter().filter(is_listed).collect()))
     }
 
-    async fn restart(&self, node: &NodeId) {
-        self.replace_process(node);
+    async fn while_down<T>(&self, nodes: &[NodeId], questions: impl Future<Output = T>) -> T {
+        nodes.iter().for_each(|node| self.nodes.lock()[position(node)].is_down = true);
+        let result = questions.await;
+        nodes.iter().for_each(|node| self.replace_process(node));
+        result
     }
 
     async fn record(&self, observation: Observation) {

@@ -19,6 +19,9 @@ use crate::cluster::replicas::{CONFIRMATION, differing, incomparable};
 const LEVEL_LIMIT: Duration = Duration::from_secs(5);
 /// So many of these limits pass at most while the last replica makes progress.
 const MOST_LEVEL_LIMITS: u32 = 12;
+/// How many leaders in turn may name the index to reach.
+const LEADERS: usize = 2;
+const LEADING: &str = "the index of the leader";
 
 /// What the members of a role have answered at one time.
 #[derive(Default)]
@@ -90,20 +93,7 @@ impl<S: ExaminedSystem> Examination<'_, S> {
             return;
         }
 
-        // A leader that has never confirmed its index would cost each examination the whole limit.
-        let leading = match self.moment {
-            _ if !serves || !role.confirms_index => None,
-            _ if self.first.leaders.iter().any(|leader| role.nodes.contains(leader)) => {
-                self.leading(role, self.time_to_recover()).await
-            }
-            Moment::Last => self.leading(role, LEVEL_LIMIT).await,
-            _ => None,
-        };
-        if let Some(leading) = &leading {
-            let indexed = role.nodes.iter().filter(|node| self.first.indexed.contains(node));
-            let asked = indexed.filter(|node| self.is_asked(Question::CaughtUp, node));
-            join_all(asked.map(|node| self.until_caught_up(role, node, leading))).await;
-        }
+        let leading = if serves && role.confirms_index { Box::pin(self.catch_up(role)).await } else { None };
 
         if let Some(detail) = self.first_difference(role) {
             if self.moment == Moment::Last {
@@ -125,18 +115,65 @@ impl<S: ExaminedSystem> Examination<'_, S> {
         }
     }
 
+    /// Waits until the members have reached the index of the leader, and returns that.
+    async fn catch_up(&self, role: &ExaminedRole) -> Option<Report> {
+        let Some(first_leader) = self.first.leaders.iter().find(|leader| role.nodes.contains(leader)) else {
+            // A leader that has never confirmed its index would cost each examination the whole limit.
+            let leading =
+                if self.moment == Moment::Last { self.leading(role, LEVEL_LIMIT).await.ok() } else { None }?;
+            self.all_reach(role, &leading).await;
+            return Some(leading);
+        };
+
+        let mut reason = "its leader kept changing";
+        for _ in 0..LEADERS {
+            match self.leading(role, self.time_to_recover()).await {
+                Ok(leading) if self.all_reach(role, &leading).await => return Some(leading),
+                Ok(_) => {}
+                Err(Expired::Starved) => {
+                    let starved =
+                        Caveat::Starved { time: self.system.now(), awaited: Some(LEADING.to_owned()) };
+                    self.system.record(Observation::Caveat(starved)).await;
+                    return None;
+                }
+                Err(Expired::Stuck | Expired::Slow) => {
+                    reason = "no leader reported its index";
+                    break;
+                }
+            }
+        }
+
+        // The examination is repeated after the restart of an excused node.
+        let excuses =
+            join_all(role.nodes.iter().map(|node| self.excuse(node, Question::CaughtUp.anomaly()))).await;
+        if !excuses.contains(&true) {
+            let detail = format!(
+                "It is unknown whether the replicas of {first_leader} caught up after the faults: {reason}."
+            );
+            self.system.record(Observation::Caveat(Caveat::Untested { detail })).await;
+        }
+        None
+    }
+
+    /// Returns `false` if the index was that of an earlier leader, and so nothing is decided.
+    async fn all_reach(&self, role: &ExaminedRole, leading: &Report) -> bool {
+        let indexed = role.nodes.iter().filter(|node| self.first.indexed.contains(node));
+        let asked = indexed.filter(|node| self.is_asked(Question::CaughtUp, node));
+        !join_all(asked.map(|node| self.until_caught_up(role, node, leading))).await.contains(&false)
+    }
+
     /// All members must reach this index. One that no later write confirms may belong to entries that are lost with the leader.
-    async fn leading(&self, role: &ExaminedRole, limit: Duration) -> Option<Report> {
-        let mut wait = self.wait(limit, "the index of the leader".to_owned()).with_short_pauses();
+    async fn leading(&self, role: &ExaminedRole, limit: Duration) -> Result<Report, Expired> {
+        let mut wait = self.wait(limit, LEADING.to_owned()).with_short_pauses();
         loop {
             if let Some((leader, replica)) = self.system.leading_replica(role).await {
-                return Some(self.report(&leader, replica));
+                return Ok(self.report(&leader, replica));
             }
-            wait.again().await.ok()?;
+            wait.again().await?;
         }
     }
 
-    async fn until_caught_up(&self, role: &ExaminedRole, node: &NodeId, leading: &Report) {
+    async fn until_caught_up(&self, role: &ExaminedRole, node: &NodeId, leading: &Report) -> bool {
         let goal = leading.replica.applied;
         let limit = self.time_to_recover().max(LEVEL_LIMIT + PATIENCE.into());
         let mut wait = self.wait(limit, format!("{node} to catch up"));
@@ -148,7 +185,8 @@ impl<S: ExaminedSystem> Examination<'_, S> {
             let index = last.as_ref().map(|last| last.replica.applied);
 
             if index >= Some(goal) || !self.system.is_member(node) {
-                return self.note_success(Question::CaughtUp, node);
+                self.note_success(Question::CaughtUp, node);
+                return true;
             }
 
             // A node that installs a snapshot may begin again at a lower index.
@@ -166,19 +204,23 @@ impl<S: ExaminedSystem> Examination<'_, S> {
 
         // Writes need not pass through a role without clients, so its index may have been lost with its leader.
         if !role.serves_clients && self.system.leader(role).await.as_ref() != Some(&leading.node) {
-            return;
+            return false;
         }
 
         let seconds = wait.total().as_secs();
         let detail = match (expired, unchanged.zip(last)) {
             (Expired::Stuck, Some((first, last))) => {
                 let reports = Observation::Replicas(vec![leading.clone(), first, last]);
-                return self.fail(Question::CaughtUp, node, reports).await;
+                self.fail(Question::CaughtUp, node, reports).await;
+                return true;
             }
             (Expired::Stuck, None) => {
                 format!("{node} did not report its index after the faults, so it may not have caught up.")
             }
-            (Expired::Starved, _) => return self.starved(Question::CaughtUp, node, &wait).await,
+            (Expired::Starved, _) => {
+                self.starved(Question::CaughtUp, node, &wait).await;
+                return true;
+            }
             (Expired::Slow, _) => {
                 format!(
                     "{node} still made progress after {seconds} s, but had not caught up with the leader."
@@ -186,6 +228,7 @@ impl<S: ExaminedSystem> Examination<'_, S> {
             }
         };
         self.doubt(Question::CaughtUp, node, detail).await;
+        true
     }
 
     async fn compare_early(&self, role: &ExaminedRole, serves: bool) {
@@ -196,9 +239,16 @@ impl<S: ExaminedSystem> Examination<'_, S> {
         let mut round = self.level(role, limit).await;
         let mut reports = self.with_common_index(&round).await;
         if differ(&reports) {
+            // A digest may be taken a moment before or after its index, so only a difference that lasts is one of the data.
             sleep(CONFIRMATION).await;
             round = self.level(role, limit).await;
-            reports = self.with_common_index(&round).await;
+            let first = std::mem::replace(&mut reports, self.with_common_index(&round).await);
+
+            if let Some(node) = uncompared_again(&first, &reports).filter(|_| !differ(&reports)) {
+                let detail =
+                    format!("The digests of replicas differed, and {node} could not be compared again.");
+                self.doubt(Question::SameDigest, node, detail).await;
+            }
         }
 
         if differ(&reports) {
@@ -345,6 +395,16 @@ impl<S: ExaminedSystem> Examination<'_, S> {
 /// Whether two replicas have different digests at the same index.
 fn differ(reports: &[Report]) -> bool {
     differing(&of_nodes(reports)).is_some()
+}
+
+/// A node with a digest in the first reports that has none at the common index of the later ones.
+fn uncompared_again<'a>(first: &'a [Report], later: &[Report]) -> Option<&'a NodeId> {
+    let has_digest = |report: &&Report| !report.replica.digest.is_empty();
+    let common = later.iter().map(|report| report.replica.applied).min();
+    let compared = || later.iter().filter(has_digest).filter(|report| Some(report.replica.applied) == common);
+
+    let mut nodes = first.iter().filter(has_digest).map(|report| &report.node);
+    nodes.find(|node| compared().all(|report| report.node != **node))
 }
 
 fn of_nodes(reports: &[Report]) -> Vec<(NodeId, Replica)> {

@@ -10,6 +10,8 @@ use internal::cluster::Reply;
 use machine::procfs::Identity;
 use targets::{Replica, StatusFields};
 
+use crate::load::probes::{Attempt, Probe, Sample};
+
 pub(in crate::run) trait ExaminedSystem {
     fn now(&self) -> Nanos;
 
@@ -32,8 +34,14 @@ pub(in crate::run) trait ExaminedSystem {
     /// `None` also for a node that the run has not started.
     fn process(&self, node: &NodeId) -> Option<Identity>;
 
-    /// Whether the present process of a node has outlived a fault under which it may exit, and was not seen to get over it.
+    /// Whether the present process of a node has outlived a fault under which it may exit.
+    fn was_exposed(&self, node: &NodeId) -> bool;
+
+    /// The same, unless it was seen to work again.
     fn may_have_exited(&self, node: &NodeId) -> bool;
+
+    /// Whether such a node has worked again, and another fault has come since its own.
+    fn has_met_later_fault(&self, node: &NodeId) -> bool;
 
     /// `None` if the run has not tried to change that member. Otherwise whether its last request added it, and succeeded.
     fn was_added_again(&self, node: &NodeId) -> Option<bool>;
@@ -47,8 +55,24 @@ pub(in crate::run) trait ExaminedSystem {
     /// Sends one of these requests through a node. The error begins with the name of the node.
     async fn request(&self, position: usize, node: &NodeId) -> Result<(), String>;
 
-    /// Waits until the functions of a user's workload were served after a time. The error is a sentence.
-    async fn workload_serves(&self, since: Nanos, limit: Duration) -> Result<(), String>;
+    /// Whether only the running load can show that a user's workload is served, and has got no answer since a time.
+    fn awaits_load(&self, since: Nanos) -> bool;
+
+    /// The function of the load's last write, and its node with the error, if writes were sent after a time and none was answered.
+    fn failure_of_load(&self, since: Nanos) -> Option<(String, String)>;
+
+    /// Whether probes have to show that a user's workload is served.
+    fn own_functions(&self) -> bool;
+
+    /// The nodes to which the load has sent requests.
+    fn client_nodes(&self) -> Vec<NodeId>;
+
+    /// None while the load runs.
+    fn probes(&self, sample: Sample) -> Vec<Probe>;
+
+    fn probes_at_once(&self) -> usize;
+
+    async fn attempt(&self, probe: &Probe, node: &NodeId) -> Attempt;
 
     /// The error with which a node answers its clients or its health check. `None` if it serves, or is silent.
     async fn error_of(&self, node: &NodeId) -> Option<String>;
@@ -76,7 +100,8 @@ pub(in crate::run) trait ExaminedSystem {
     /// `None` if the node has no request for them.
     async fn members(&self, node: &NodeId) -> Option<Reply<BTreeSet<NodeId>>>;
 
-    async fn restart(&self, node: &NodeId);
+    /// Ends these nodes, and starts them again after the questions.
+    async fn while_down<T>(&self, nodes: &[NodeId], questions: impl Future<Output = T>) -> T;
 
     async fn record(&self, observation: Observation);
 }
@@ -84,6 +109,8 @@ pub(in crate::run) trait ExaminedSystem {
 pub(in crate::run) struct ExaminedRole {
     pub(in crate::run) nodes: Vec<NodeId>,
     pub(in crate::run) serves_clients: bool,
+    /// How many of its nodes must be up.
+    pub(in crate::run) quorum: usize,
     pub(in crate::run) reports: StatusFields,
     /// Whether [`ExaminedSystem::leading_replica`] can succeed.
     pub(in crate::run) confirms_index: bool,
@@ -128,6 +155,10 @@ pub(in crate::run) enum Observation {
         limit: Duration,
         detail: String,
     },
+    /// The functions that decide whether the system serves.
+    Asked(Vec<String>),
+    /// Sentences on a function of the user whose refusal may be a result.
+    Declined(String),
     Replicas(Vec<Report>),
     Caveat(Caveat),
 }

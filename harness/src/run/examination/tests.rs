@@ -1,5 +1,7 @@
 //! The examination of [model clusters](super::model). Times are those of tokio's paused clock, so they are exact.
 
+mod functions;
+
 use history::{Nanos, RunEvent, RunPhase};
 use tokio::time::{Instant, sleep, timeout};
 use workloads::Rng;
@@ -22,8 +24,10 @@ fn between(rng: &mut Rng, from: Duration, to: Duration) -> Duration {
 struct Examiner {
     model: Model,
     times: Times,
+    asks_functions: bool,
     first: FirstAnswers,
     earlier: Mutex<Earlier>,
+    restarting: tokio::sync::Mutex<()>,
     progress: Progress,
 }
 
@@ -33,8 +37,10 @@ impl Examiner {
         let mut examiner = Self {
             model: Model::new(latency),
             times: TIMES,
+            asks_functions: false,
             first: FirstAnswers::default(),
             earlier: Mutex::default(),
+            restarting: tokio::sync::Mutex::default(),
             progress: Progress::silent(),
         };
         examiner.first = examiner.examination(Moment::Early).first_answers().await;
@@ -61,6 +67,7 @@ impl Examiner {
             times: self.times,
             first: &self.first,
             earlier: &self.earlier,
+            restarting: &self.restarting,
             sought_kind: None,
             progress: &self.progress,
             found: Mutex::default(),
@@ -72,7 +79,9 @@ impl Examiner {
         let began = Instant::now();
         let examination = self.examination(moment);
         let serves = examination.serves().await.is_some();
-        Box::pin(examination.nodes(serves)).await;
+        if Box::pin(examination.nodes(serves)).await && self.asks_functions {
+            Box::pin(examination.functions()).await;
+        }
 
         let kinds = self.take_kinds();
         let is_violation =
@@ -89,6 +98,7 @@ impl Examiner {
         let mut events =
             vec![RunEvent::Stall { time: stall.start.into(), length }, RunPhase::Heal.event(Nanos(0))];
 
+        let mut needed_at = None;
         for observation in std::mem::take(&mut *self.model.recorded.lock()) {
             kinds.push(match observation {
                 Observation::NotServed { .. } => "not-recovered".to_owned(),
@@ -99,7 +109,18 @@ impl Examiner {
                 Observation::Caveat(Caveat::Starved { .. }) => "starved".to_owned(),
                 Observation::Caveat(Caveat::ErrorsAfterFault { anomaly, .. }) => format!("excused {anomaly}"),
                 Observation::Caveat(Caveat::LastSuccess { .. }) => continue,
-                Observation::Caveat(other) => panic!("{other:?}"),
+                Observation::Caveat(Caveat::WithoutNodes { time, others_served, .. }) => {
+                    needed_at = (!others_served).then_some(time);
+                    continue;
+                }
+                Observation::Caveat(Caveat::NotServed { time, .. }) if needed_at == Some(time) => {
+                    "excused outage".to_owned()
+                }
+                Observation::Caveat(Caveat::NotServed { function: None, .. }) => "outage".to_owned(),
+                Observation::Caveat(Caveat::NotServed { detail, .. }) => detail,
+                other @ (Observation::Caveat(_) | Observation::Asked(_) | Observation::Declined(_)) => {
+                    panic!("{other:?}")
+                }
                 Observation::Replicas(reports) => {
                     events.extend(reports.into_iter().map(|Report { time, node, replica }| {
                         RunEvent::Replica { time, node, applied: replica.applied, digest: replica.digest }
@@ -281,6 +302,24 @@ async fn node_that_stays_behind_without_a_leader_is_a_doubt_before_the_restart()
 }
 
 #[tokio::test(start_paused = true)]
+async fn leader_that_has_stopped_reporting_its_index_is_a_doubt() {
+    let mut examiner = Examiner::with_all(Node::default()).await;
+    examiner.model.names_leader = false;
+    assert_eq!(examiner.examine(Moment::BesideCommands).await.0, ["untested"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn difference_that_cannot_be_compared_again_is_a_doubt() {
+    let mut examiner = Examiner::with_n3(Node { other_digest_until: NEVER, ..Node::default() }).await;
+    examiner.first.digests.clear();
+    let falls_behind = async {
+        sleep(Duration::from_millis(500)).await;
+        examiner.model.nodes.lock()[2] = Node { lag: 1, time_per_entry: NEVER, ..Node::default() };
+    };
+    assert_eq!(tokio::join!(examiner.examine(Moment::Early), falls_behind).0.0, ["untested"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_question_gets_less_than_three_election_timeouts() {
     let slow = Node { silent_until: seconds(55), lag: 1, time_per_entry: seconds(110), ..Node::default() };
     let mut examiner = Examiner::with_n3(slow).await;
@@ -344,7 +383,7 @@ async fn node_that_may_exit_may_refuse_until_its_restart_but_not_hang() {
     let hanging = Node { silent_until: NEVER, ..exposed };
 
     for (examiner, expected, restarts) in [
-        (Examiner::with_all(refusing).await, &["excused not-recovered"][..], 1),
+        (Examiner::with_all(refusing).await, &["excused not-recovered", "excused outage"][..], 1),
         (Examiner::with_n3(unhealthy).await, &["excused unhealthy"], 1),
         (Examiner::with_all(hanging).await, &["not-recovered"], 0),
     ] {

@@ -15,7 +15,7 @@ use crate::progress::{Awaited, Progress};
 
 /// A question lasts at most so many limits, unless it says otherwise.
 pub(in crate::run) const MOST_LIMITS: u32 = 4;
-const LEAST_ATTEMPTS: u32 = 3;
+pub(super) const LEAST_ATTEMPTS: u32 = 3;
 /// The pause between two attempts doubles within these limits.
 const FIRST_PAUSE: Duration = Duration::from_millis(10);
 const LONGEST_PAUSE: Duration = Duration::from_millis(250);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use formats::requirement::Step;
 use history::{Caveat, NodeId, RunEvent, RunPhase};
 use nemesis::queue::{After, Examined};
 use parking_lot::Mutex;
@@ -45,6 +46,7 @@ impl Run<'_> {
             times,
             first: &baseline.answers,
             earlier: &baseline.examinations,
+            restarting: &baseline.restarting,
             sought_kind: self.plan.sought_kind.as_deref(),
             progress: self.progress,
             found: Mutex::default(),
@@ -92,9 +94,13 @@ impl Run<'_> {
                 }
             }
         };
+        let load_over = async {
+            self.stop.load_over().await;
+            drop(baseline.restarting.lock().await);
+        };
         let serves = tokio::select! {
             biased;
-            () = self.stop.load_over() => None,
+            () = load_over => None,
             serves = Box::pin(questions) => Some(serves),
         };
         self.commands.iter().for_each(|commands| commands.silence_own_clients());
@@ -144,15 +150,26 @@ impl Run<'_> {
             return Ok(());
         }
 
+        let has_probed = self.asks_functions();
+        if has_probed {
+            Box::pin(examination.functions()).await;
+        }
+
         // A system that acknowledges a write before it is durable loses it only in a restart that comes at once.
         match &self.commands {
             Some(commands) => commands.pass_before_restart(began.elapsed() > PROMPT_FOR_COMMANDS).await?,
-            None if began.elapsed() > PROMPT => {
+            None if has_probed || began.elapsed() > PROMPT => {
                 used.store(load.write_again(used.load(Ordering::Relaxed)).await, Ordering::Relaxed);
             }
             None => {}
         }
         Ok(())
+    }
+
+    fn asks_functions(&self) -> bool {
+        self.plan.repeats_functions()
+            && examination::seeks_functions(self.plan.sought_kind.as_deref())
+            && !self.stop.has_any(&[Reason::Violated, Reason::Broken])
     }
 
     /// Whether a node may refuse all work until an examination restarts it.
@@ -185,14 +202,23 @@ impl Run<'_> {
         baseline: &Baseline,
         stalls: &StallDetector,
         serves: bool,
+        used: &AtomicU64,
     ) -> Result<(), CutOff> {
         if self.stop.has(Reason::Broken) {
             return Ok(());
         }
 
-        let system = ExaminedCluster::new(self, load, stalls, Stage::Load);
+        let system = ExaminedCluster::new(self, load, stalls, Stage::AfterFinalReads(used));
         let examination = self.examination(&system, baseline, Moment::Last);
         self.phases.run("Examining", "every node", Box::pin(examination.nodes(serves))).await?;
+
+        // A write to an old key would replace data that differs between replicas, so this comes last.
+        if serves && self.asks_functions() {
+            let functions = Box::pin(examination.functions());
+            if self.phases.run("Examining", "every function", functions).await? {
+                self.step_ended(Step::OwnFunctions, []);
+            }
+        }
 
         if self.plan.sought_kind.as_deref().is_some_and(|kind| kind != "unresponsive") {
             return Ok(());

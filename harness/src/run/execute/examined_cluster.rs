@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use formats::requirement::Step;
@@ -12,7 +12,7 @@ use machine::FaultPeriod;
 use machine::procfs::Identity;
 use parking_lot::Mutex;
 use targets::Replica;
-use tokio::task::block_in_place;
+use tokio::sync::oneshot;
 use workloads::outcome::is_silence;
 use workloads::template::Observed;
 use workloads::{Completion, Invocation, Request};
@@ -21,11 +21,9 @@ use super::Run;
 use crate::cluster::node_client::NodeClient;
 use crate::cluster::{PROMPT_ERROR, RunCluster};
 use crate::load::Load;
+use crate::load::probes::{Attempt, Probe, Prober, Sample};
 use crate::recorder::stall::StallDetector;
-use crate::run::examination::{
-    ExaminedRole, ExaminedSystem, LastHeal, NoResponse, Observation, Report, Wait,
-};
-use crate::run::own_recovery;
+use crate::run::examination::{ExaminedRole, ExaminedSystem, LastHeal, NoResponse, Observation, Report};
 use crate::store::Record;
 
 /// A busy machine can delay a command, so the quickest of these attempts counts.
@@ -42,6 +40,7 @@ pub(super) enum Stage<'a> {
     /// The examination sends these functions itself. The number is that of the templates that are used up.
     BeforeRestart(&'a AtomicU64),
     End(&'a AtomicU64),
+    AfterFinalReads(&'a AtomicU64),
 }
 
 pub(super) struct ExaminedCluster<'a> {
@@ -50,6 +49,8 @@ pub(super) struct ExaminedCluster<'a> {
     load: &'a Arc<Load>,
     stalls: &'a StallDetector,
     stage: Stage<'a>,
+    /// `None` during the load.
+    prober: Option<Prober<'a>>,
     /// The functions that decide whether the system serves, if these are not a read and a write.
     asked: Mutex<Option<Vec<String>>>,
     /// For the nodes that were silent: a new client, past the links.
@@ -64,7 +65,21 @@ impl<'a> ExaminedCluster<'a> {
         stage: Stage<'a>,
     ) -> Self {
         let asked = Mutex::new(run.cluster.asked());
-        Self { run, cluster: &run.cluster, load, stalls, stage, asked, direct_clients: Mutex::default() }
+        let prober = match stage {
+            Stage::Load => None,
+            Stage::BeforeRestart(used) | Stage::End(used) => Some(Prober::new(load, used, false)),
+            Stage::AfterFinalReads(used) => Some(Prober::new(load, used, true)),
+        };
+        Self {
+            run,
+            cluster: &run.cluster,
+            load,
+            stalls,
+            stage,
+            prober,
+            asked,
+            direct_clients: Mutex::default(),
+        }
     }
 
     /// Records whether the system serves, after what it was asked.
@@ -156,67 +171,13 @@ impl<'a> ExaminedCluster<'a> {
         Ok((!is_usual).then_some(error))
     }
 
-    /// A request of shakedown would take a number that a worker is about to use.
-    async fn load_is_answered(&self, since: Nanos, limit: Duration) -> Result<(), String> {
-        let answers = &self.load.answers;
-        let mut wait = Wait::new(self, limit, self.run.progress, "the system to serve".to_owned());
-        while !answers.has_answer(since) && wait.again().await.is_ok() {}
-
-        let Some((function, error)) = answers.failure(since) else { return Ok(()) };
-        let detail = format!("In the last attempts, `{function}` failed through {error}.");
-        *self.asked.lock() = Some(vec![function]);
-        Err(detail)
-    }
-
-    async fn repeat_own_functions(&self, used: &AtomicU64, limit: Duration) -> Result<(), String> {
-        self.run.recorder.flush().await;
-        let functions = match block_in_place(|| own_recovery::succeeded(&self.run.paths.history_plain())) {
-            Ok(functions) => functions,
-            Err(error) => {
-                self.run.recorder.infrastructure(crate::print::with_causes(&error)).await;
-                return Ok(());
-            }
-        };
-
-        let timeout = self.cluster.target.request_timeout();
-        let recovery =
-            own_recovery::repeat(self.load, functions, used.load(Ordering::Relaxed), limit, timeout).await;
-        used.store(recovery.used, Ordering::Relaxed);
-
-        if let Some((function, error)) = recovery.failed.first() {
-            let detail = format!("In the last attempts, `{function}` failed through {error}.");
-            *self.asked.lock() = Some(recovery.failed.into_iter().map(|(function, _)| function).collect());
-            return Err(detail);
-        }
-
-        let refusals = recovery.refused.iter().map(|(function, error)| {
-            format!(
-                "`{function}` succeeded during the load, but not after all faults were healed ({error}). The system may \
-                 not have recovered. If that refusal is a result, such as \"sold out\", name the response in `mismatch` of \
-                 the function, or let the client program answer `ok` with false."
-            )
-        });
-        let is_last = matches!(self.stage, Stage::End(_));
-        if is_last || !recovery.refused.is_empty() {
-            self.run.step_ended(Step::OwnFunctions, refusals);
-        }
-        for function in recovery.unsent.iter().filter(|_| is_last) {
-            let detail =
-                format!("`{function}` could not be sent after the faults, so its recovery was not tested.");
-            self.run.sink.caveat(Caveat::gap(detail));
-        }
-
-        *self.asked.lock() = Some(if recovery.refused.is_empty() { recovery.served } else { Vec::new() });
-        Ok(())
-    }
-
     async fn record_outage(&self, limit: Duration, mut detail: String) {
         let time = self.now();
         let moment = checker::run_health::show(time);
         match self.stage {
             Stage::Load => detail += &format!(" That was at {moment}, during the load."),
             Stage::BeforeRestart(_) => detail += &format!(" That was at {moment}, before the last restart."),
-            Stage::End(_) => {}
+            Stage::End(_) | Stage::AfterFinalReads(_) => {}
         }
 
         self.cluster.exhausted_quota(time, &detail).into_iter().for_each(|full| self.caveat(full));
@@ -256,6 +217,7 @@ impl ExaminedSystem for ExaminedCluster<'_> {
         let examined = |role: &Role| ExaminedRole {
             nodes: role.nodes.clone(),
             serves_clients: role.serves_clients,
+            quorum: role.quorum(role.nodes.iter().filter(|node| self.cluster.processes.votes(node)).count()),
             reports: self.cluster.reports_of(role),
             confirms_index: self.cluster.confirms_index(role),
         };
@@ -270,6 +232,10 @@ impl ExaminedSystem for ExaminedCluster<'_> {
         self.cluster.processes.identity(node)
     }
 
+    fn was_exposed(&self, node: &NodeId) -> bool {
+        self.cluster.processes.outlived_exposure(node).is_some()
+    }
+
     fn may_have_exited(&self, node: &NodeId) -> bool {
         let Some(grace) = self.cluster.processes.outlived_exposure(node) else { return false };
         let [healed, grace_end] = [grace.start, grace.end].map(|time| self.run.sink.time_of(time));
@@ -278,6 +244,12 @@ impl ExaminedSystem for ExaminedCluster<'_> {
         let has_later_fault = self.run.sink.activity().last_disturbance() > healed;
         let has_recovered = |work| work > grace_end || work > healed && has_later_fault;
         !self.last_work_of(node).is_some_and(has_recovered)
+    }
+
+    fn has_met_later_fault(&self, node: &NodeId) -> bool {
+        let Some(grace) = self.cluster.processes.outlived_exposure(node) else { return false };
+        self.run.sink.activity().last_disturbance() > self.run.sink.time_of(grace.start)
+            && !self.may_have_exited(node)
     }
 
     fn was_added_again(&self, node: &NodeId) -> Option<bool> {
@@ -301,14 +273,33 @@ impl ExaminedSystem for ExaminedCluster<'_> {
         self.cluster.attempt(node, request).await.map_err(|failure| failure.first_line())
     }
 
-    async fn workload_serves(&self, since: Nanos, limit: Duration) -> Result<(), String> {
-        match self.stage {
-            _ if !self.repeats_functions() => Ok(()),
-            Stage::Load => self.load_is_answered(since, limit).await,
-            Stage::BeforeRestart(used) | Stage::End(used) => {
-                Box::pin(self.repeat_own_functions(used, limit)).await
-            }
-        }
+    fn awaits_load(&self, since: Nanos) -> bool {
+        self.repeats_functions() && self.prober.is_none() && !self.load.answers.has_answer(since)
+    }
+
+    fn failure_of_load(&self, since: Nanos) -> Option<(String, String)> {
+        self.load.answers.failure(since)
+    }
+
+    fn own_functions(&self) -> bool {
+        self.repeats_functions() && self.prober.is_some()
+    }
+
+    fn client_nodes(&self) -> Vec<NodeId> {
+        self.load.client_nodes.clone()
+    }
+
+    fn probes(&self, sample: Sample) -> Vec<Probe> {
+        self.prober.as_ref().map(|prober| prober.probes(sample)).unwrap_or_default()
+    }
+
+    fn probes_at_once(&self) -> usize {
+        self.prober.as_ref().map_or(1, Prober::concurrency)
+    }
+
+    async fn attempt(&self, probe: &Probe, node: &NodeId) -> Attempt {
+        let prober = self.prober.as_ref().expect("invariant: probes come from a prober");
+        Box::pin(prober.attempt(probe, node)).await
     }
 
     async fn error_of(&self, node: &NodeId) -> Option<String> {
@@ -395,34 +386,48 @@ impl ExaminedSystem for ExaminedCluster<'_> {
         self.cluster.member_list_of(node).await
     }
 
-    /// The fault allowed this exit, so it needs no other permission. The node must not stay down if the load ends meanwhile.
-    async fn restart(&self, node: &NodeId) {
+    /// The fault allowed these exits, so they need no other permission. No node stays down if this is dropped.
+    async fn while_down<T>(&self, nodes: &[NodeId], questions: impl Future<Output = T>) -> T {
         let cluster = self.run.cluster.clone();
         let sink = self.run.sink.clone();
-        let node = node.clone();
+        let nodes = nodes.to_vec();
+        let (have_ended, ended) = oneshot::channel::<()>();
+        let (have_asked, asked) = oneshot::channel::<()>();
 
         let restart = tokio::spawn(async move {
-            let lock = cluster.processes.lock(&node).await;
-            let ended = cluster.processes.end(&node).await;
-            cluster.processes.end_grace(&node);
-            drop(lock);
+            let mut locks = Vec::new();
+            for node in &nodes {
+                locks.push(cluster.processes.lock(node).await);
+                let ended = cluster.processes.end(node).await;
+                cluster.processes.end_grace(node);
 
-            match ended {
-                Ok(()) => _ = nemesis::heal_everything(&*cluster, &sink).await,
-                Err(error) => {
-                    sink.record(RunEvent::Infrastructure { time: sink.now(), detail: error.to_string() })
-                        .await
+                if let Err(error) = ended {
+                    let detail = error.to_string();
+                    return sink.record(RunEvent::Infrastructure { time: sink.now(), detail }).await;
                 }
             }
+            drop(have_ended);
+
+            _ = asked.await;
+            drop(locks);
+            _ = nemesis::heal_everything(&*cluster, &sink).await;
         });
+
+        _ = ended.await;
+        let result = questions.await;
+        drop(have_asked);
+
         if let Err(error) = restart.await {
             self.run.recorder.infrastructure(format!("a restart panicked: {error}")).await;
         }
+        result
     }
 
     async fn record(&self, observation: Observation) {
         match observation {
             Observation::NotServed { limit, detail } => self.record_outage(limit, detail).await,
+            Observation::Asked(functions) => *self.asked.lock() = Some(functions),
+            Observation::Declined(sentences) => self.run.step_ended(Step::OwnFunctions, [sentences]),
             Observation::Caveat(caveat) => self.caveat(caveat),
             Observation::Replicas(reports) => {
                 for Report { time, node, replica: Replica { applied, digest } } in reports {

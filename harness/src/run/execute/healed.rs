@@ -159,13 +159,29 @@ impl Run<'_> {
         read.unwrap_or(Ok(()))
     }
 
-    /// If a wait for the final state was starved, what that state lacks may only be late.
-    pub(super) fn report_starved_reads(&self, since: Instant) {
+    /// A starved wait for the final state leaves a doubt. It takes away from the final reads only if the system was not heard:
+    /// the waits go on while its answers change, and a check judges those that it gave.
+    pub(super) fn report_starved_reads(&self, load: &Load, since: Instant) {
         let Some(end) = starvation::starved_waits(since).pop() else { return };
 
         let awaited = Some("the final state of the system".to_owned());
         self.sink.caveat(Caveat::Starved { time: self.sink.time_of(end), awaited });
-        self.sink.caveat(Caveat::FinalReadsInconclusive);
+
+        // The check of `durability` knows which keys were not read.
+        let properties = load.workload.properties();
+        let was_silent = !load.unanswered.is_empty() && !properties.reads_back;
+        let settles = self.plan.settle().is_some_and(|time| !time.is_zero());
+        let is_watched =
+            properties.reads_back || properties.is_emptied || !self.early_templates(load, 1).is_empty();
+
+        if self.commands.is_some() || was_silent || settles && !is_watched {
+            self.sink.caveat(Caveat::FinalReadsInconclusive);
+        }
+    }
+
+    fn early_templates(&self, load: &Load, used: u64) -> Vec<Template> {
+        // A service of Maelstrom may answer from an old state. Repeated reads would hide that a node accepts it.
+        if self.cluster.links.has_used_services() { Vec::new() } else { load.workload.early_templates(used) }
     }
 
     async fn final_templates(&self, load: &Load, used: u64) -> anyhow::Result<Vec<Template>> {
@@ -218,10 +234,7 @@ impl Run<'_> {
     ) -> anyhow::Result<Vec<Session>> {
         let Some(time) = self.plan.settle().filter(|time| !time.is_zero()) else { return Ok(sessions) };
 
-        // A service of Maelstrom may answer from an old state. Repeated reads would hide that a node accepts it.
-        let uses_services = self.cluster.links.has_used_services();
-        let early = if uses_services { Vec::new() } else { load.workload.early_templates(used) };
-        let reads = FinalReads { templates: Arc::new(early), ..reads.clone() };
+        let reads = FinalReads { templates: Arc::new(self.early_templates(load, used)), ..reads.clone() };
 
         let history = self.paths.history_plain();
         let (sessions, backlog) = settle::wait(load, &history, time, reads, sessions, self.progress).await?;
