@@ -268,7 +268,8 @@ const NODES: Group = Group {
              succeeded than `--availability` demands. After all faults, a request to add a removed member \
              got no response, or a message queue answered no client."),
         Entry::new("slow recovery", "no operation succeeded for longer than allowed after a fault had ended."),
-        Entry::new("not recovered", "the system did not answer after all faults were healed, or after a crash."),
+        Entry::new("not recovered", "the system did not answer after all faults were healed, or after a crash. It is enough that one function keeps \
+             failing on some keys, or through one node."),
         Entry::new("unresponsive", "a member ran, but did not respond after all faults were healed.").with_details("The limit is `start_timeout`, and at least 30 s. A refusal counts as a response. The node must \
              be a voting member that shakedown started, and that answered before the load. Time counts only \
              while another node answers and the test machine does not stall."),

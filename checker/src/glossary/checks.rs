@@ -20,7 +20,8 @@ pub const RUN_CHECKS: &[CheckEntry] = &[
     CheckEntry {
         name: "recovery",
         rule: "After all faults were healed, a read and then a write succeed before the recovery deadline, \
-               which is at least 15 s. With a workload of your own, its functions succeed again. \
+               which is at least 15 s. Each function that worked before the faults is served again, on a sample \
+               of new and old keys, and through each node if all served it. \
                Every member responds, and a request to add a removed member again gets a response within 30 \
                s.",
     },
