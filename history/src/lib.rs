@@ -50,6 +50,7 @@ mod stop;
 pub mod threads;
 pub mod time;
 pub mod timeline;
+mod unreadable;
 pub mod values;
 
 pub use caveat::{Caveat, LineSort, MissingFault};
@@ -77,4 +78,5 @@ pub use run::{RunInfo, RunPaths, ScheduledFault, UpgradeInfo};
 pub use run_event::{FaultPhase, RunEvent};
 pub use time::{Clock, Nanos};
 pub use timeline::{Order, Timeline};
+pub use unreadable::Unreadable;
 pub use values::{ValueId, Values};

@@ -240,9 +240,10 @@ fn incidents(shown: &[Shown], judged: &[Judged], open_doubts: Vec<Incident>) -> 
 fn sightings(shown: &[Shown], judged: &[Judged]) -> Sightings {
     let sighting = |Shown { anomaly, failures }: &Shown| {
         let all = failures.iter().map(|position| &judged[*position].seen);
-        let mut own = all.filter(|seen| {
-            seen.operation.is_none() && !matches!(seen.sign, Sign::Outage | Sign::UnansweredChange)
-        });
+        let has_event = |seen: &Seen| {
+            matches!((seen.sign, &seen.proof), (Sign::Outage | Sign::UnansweredChange, Proof::Anomaly(_)))
+        };
+        let mut own = all.filter(|seen| seen.operation.is_none() && !has_event(seen));
         let (node, span) = own.find_map(|seen| Some((seen.node.clone(), seen.span?)))?;
         Some((anomaly.id.clone(), Sighting { node, from: span.from, to: span.to }))
     };

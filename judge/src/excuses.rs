@@ -36,7 +36,8 @@ pub struct Row {
 /// What a node does by itself.
 const OF_NODES: &[Sign] = &[Exit, FailedRestart, ForbiddenLine, ChildCrash, ChildAbort, Panic];
 /// What is not served. None of these is a wrong answer.
-const UNSERVED: &[Sign] = &[Outage, Silence, Refusal, MissingMember, FailedMigration, RefusedFunction];
+const UNSERVED: &[Sign] =
+    &[Outage, PartialOutage, Silence, Refusal, MissingMember, FailedMigration, RefusedFunction];
 
 const fn row(
     fact: Fact,
@@ -59,8 +60,8 @@ pub const TABLE: &[Row] = &[
         "the roles and commands that need the stopped role, during the long outage"),
     row(Fact::ToleratedFault, &[Exit, ForbiddenLine, Refusal], Covers::Itself, Excused(Excuse::Fault),
         "the node of a fault that it need not survive, until 5 s after the heal; its refusals until its restart"),
-    row(Fact::NoQuorum, &[Outage], Covers::Itself, Excused(Excuse::Fault),
-        "the system, until such nodes are restarted, if the others could not have served without them"),
+    row(Fact::NeededNode, &[Outage, PartialOutage], Covers::Itself, Excused(Excuse::Fault),
+        "the system, until such nodes are restarted, if the others have no quorum without them, or do not serve while they are down"),
     row(Fact::Delay, &[ChildAbort], Covers::ItsNodes, Excused(Excuse::Watchdog),
         "all nodes that a fault has not ended, during it and for 35 s; the same after a stall of the machine"),
 
@@ -87,9 +88,9 @@ pub const TABLE: &[Row] = &[
         "all nodes of a cluster that did not start"),
 
     // What keeps a failure from being proven.
-    row(Fact::ChosenData, &[Outage], Covers::AnyNode, Excused(Excuse::ChosenData),
+    row(Fact::ChosenData, &[Outage, PartialOutage], Covers::AnyNode, Excused(Excuse::ChosenData),
         "a run that was unsteady before its first fault, with data that an exploration chose"),
-    row(Fact::Unsteady, &[Outage], Covers::AnyNode, Doubted(Doubt::Unsteady),
+    row(Fact::Unsteady, &[Outage, PartialOutage], Covers::AnyNode, Doubted(Doubt::Unsteady),
         "any other run that was unsteady before its first fault"),
     row(Fact::Starvation, &[FailedRestart, UnansweredChange], Covers::AnyNode, Doubted(Doubt::Starved),
         "all nodes, for 10 s after a wait that ended starved"),

@@ -3,12 +3,13 @@
 //! A failure blocks only a requirement that it overlaps in nodes and time. A log line or a wrong response takes nothing away.
 
 use checker::Anomaly;
-use history::{Nanos, NodeId, Operations, Outcome, RunEvent};
+use history::{Nanos, NodeId, Operations, Outcome, RunEvent, RunPhase};
 use internal::lists::merge_ranges;
 
 use crate::incident::{Excuse, Standing};
 use crate::ledger::Lack;
 use crate::seen::Judged;
+use crate::seen::examination::failed_function;
 use crate::{Evidence, Sign, Span};
 
 /// What a requirement has needed, and when.
@@ -20,7 +21,9 @@ pub(crate) enum Needs<'a> {
     Count { during: Span, found: u64, least: u64 },
     /// A system that serves, and this node.
     Node(&'a NodeId, Span),
-    /// That, and all nodes.
+    /// That one function, or each, is served on all keys: through this node, or through each.
+    Function(Option<(&'a str, &'a NodeId)>, Span),
+    /// A system that serves, and all nodes.
     AllNodes(Span),
     /// That, and replicas that agree.
     Replicas(Span),
@@ -38,6 +41,8 @@ struct Harm<'a> {
 enum Loss<'a> {
     Service,
     Node(&'a NodeId),
+    /// On some keys, through one node or through all.
+    Function(&'a str, Option<&'a NodeId>),
     Replica,
     Command(&'a str),
 }
@@ -53,7 +58,7 @@ impl Needs<'_> {
 }
 
 impl<'a> Harms<'a> {
-    pub(crate) fn of(judged: &'a [Judged], evidence: &Evidence<'_>, writers: &[&str]) -> Self {
+    pub(crate) fn of(judged: &'a [Judged], evidence: &Evidence<'a>, writers: &[&str]) -> Self {
         let (violations, others): (Vec<_>, Vec<_>) = judged.iter().partition(|one| one.is_violation());
 
         // After other excused failures the run has restarted the node at once, and is expected to show everything.
@@ -107,7 +112,7 @@ impl<'a> Harms<'a> {
 
 impl<'a> Harm<'a> {
     /// The match has no wildcard, so that a new sign needs a rule.
-    fn of(failure: &'a Judged, evidence: &Evidence<'_>, writers: &[&str]) -> Option<Self> {
+    fn of(failure: &'a Judged, evidence: &Evidence<'a>, writers: &[&str]) -> Option<Self> {
         let seen = &failure.seen;
         let operations = &evidence.history.operations;
         let Span { from, to } = seen.span?;
@@ -128,6 +133,13 @@ impl<'a> Harm<'a> {
                     first_after(to, evidence, |event| matches!(event, RunEvent::Recovered { .. }));
                 let span = between_successes(Span { from, to }, operations, &is_write);
                 harm(Loss::Service, Span { to: span.to.min(recovered), ..span })
+            }
+            Sign::PartialOutage => {
+                let function = failed_function(seen, evidence.caveats)?;
+
+                // No restart lies between the final reads and the last examination.
+                let from = from.min(evidence.began(RunPhase::FinalReads));
+                harm(Loss::Function(function, seen.node.as_ref()), Span { from, to })
             }
             Sign::FailedReplica => harm(Loss::Replica, Span::since(from)),
             Sign::FailedTest if failure.is_violation() => {
@@ -156,11 +168,18 @@ impl<'a> Harm<'a> {
         let (Needs::Service(span)
         | Needs::Count { during: span, .. }
         | Needs::Node(_, span)
+        | Needs::Function(_, span)
         | Needs::AllNodes(span)
         | Needs::Replicas(span)
         | Needs::Command(_, span)) = needs;
 
         let is_needed = match (&self.loss, needs) {
+            (Loss::Function(failed, through), Needs::Function(needed, _)) => {
+                needed.is_none_or(|(function, node)| {
+                    function == *failed && through.is_none_or(|through| through == node)
+                })
+            }
+            (Loss::Function(..), _) | (_, Needs::Function(..)) => false,
             (Loss::Service, _) => true,
             (Loss::Node(lost), Needs::Node(node, _)) => *lost == node,
             (Loss::Node(_), needs) => !matches!(needs, Needs::Service(_) | Needs::Count { .. }),

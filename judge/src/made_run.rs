@@ -5,16 +5,18 @@ use checker::{Anomaly, Finding, Requirements};
 use history::{Caveat, LineSort, Nanos, NodeId, Outcome, Roles, RunEntry, RunInfo};
 use serde_json::{Value, json};
 
+use crate::requirement::Requirement;
 use crate::rows::Rows;
 use crate::seen::{Judged, Proof};
 use crate::timeline::Circumstance;
-use crate::{Assessment, Case, Decision, Evidence, Seen, Sign, Span, Timeline, decide};
+use crate::{Assessed, Assessment, Case, Decision, Evidence, Seen, Sign, Span, Timeline, decide};
 
 /// A run of ten seconds with three nodes. A read begins every 100 ms.
 pub(crate) struct Run {
     pub(crate) info: RunInfo,
     pub(crate) events: Vec<Value>,
     pub(crate) required: Requirements,
+    pub(crate) assessed: Vec<(Requirement, Assessed)>,
     pub(crate) caveats: Vec<Caveat>,
     pub(crate) roles: Roles,
     pub(crate) findings: Vec<Finding>,
@@ -76,6 +78,7 @@ impl Run {
             },
             events,
             required: Requirements { functions: vec![("read", 10)], ..Requirements::default() },
+            assessed: Vec::new(),
             caveats: Vec::new(),
             roles: Roles::uniform((1..=3).map(NodeId::numbered).collect()),
             findings: Vec::new(),
@@ -158,6 +161,10 @@ impl Run {
             Sign::ChildAbort => self.caveats.push(logged(LineSort::Abort, format!("assert in the {word}"))),
             Sign::Panic => self.caveats.push(logged(LineSort::Panic, format!("panic: no {word}"))),
             Sign::Outage => self.events.push(event(millis, "not-recovered", json!({"limit": 100_000_000}))),
+            Sign::PartialOutage => {
+                let caveat = json!({"kind": "not-served", "since": time, "time": time, "function": "cas", "error": word, "detail": "It failed."});
+                return self.with_caveat(caveat);
+            }
             Sign::Silence => return self.with_caveat(asked("unresponsive")),
             Sign::Refusal => return self.with_caveat(asked("unhealthy")),
             Sign::MissingMember => return self.with_caveat(asked("members-missing")),
@@ -216,7 +223,7 @@ impl Run {
             other_findings: self.other_findings,
             seen: self.seen,
             circumstances: self.circumstances,
-            assessment: Assessment { counts: self.required, ..Assessment::default() },
+            assessment: Assessment { counts: self.required, others: self.assessed, ..Assessment::default() },
             is_known: &|kind| self.known.as_deref() == Some(kind),
             ..Case::new(evidence)
         })

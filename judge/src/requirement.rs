@@ -117,7 +117,8 @@ pub enum Step {
     #[strum(to_string = "writes succeed steadily before the first fault")]
     WarmUp,
     #[strum(to_string = "each function that has worked is served again after the faults")]
-    OwnFunctions,
+    #[serde(rename = "own-functions")]
+    Functions,
     #[strum(to_string = "the reads after the load end in time")]
     FinalReads,
     #[strum(to_string = "no kind of request of the clients always fails")]

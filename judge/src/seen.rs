@@ -29,6 +29,8 @@ pub enum Sign {
     Panic,
     /// The system did not serve although no fault was active.
     Outage,
+    /// The same for one function: on some keys or all, or through one node.
+    PartialOutage,
     /// A running node did not respond.
     Silence,
     /// A running node kept answering with errors.
@@ -59,6 +61,7 @@ impl Sign {
             | Self::ChildCrash
             | Self::ChildAbort
             | Self::Outage
+            | Self::PartialOutage
             | Self::Silence
             | Self::Refusal
             | Self::MissingMember

@@ -93,6 +93,16 @@ fn runs_with_a_violation() -> Vec<Run> {
             replica(11_000, "n2", 5, ""),
             replica(45_000, "n2", 5, ""),
         ]),
+        Run::new().with_caveat(json!({
+            "kind": "not-served", "since": 11_000_000_000_u64, "time": 26_000_000_000_u64, "function": "write", "error": "503: no leader",
+            "detail": "`write` kept failing on 2 of 16 keys that were asked (k1, k5). Its last errors were n1: 503: no leader.",
+        })),
+        Run::new()
+            .with_caveat(json!({"kind": "without-nodes", "time": 26_000_000_000_u64, "nodes": ["n3"], "others_served": true}))
+            .with_caveat(json!({
+                "kind": "not-served", "since": 11_000_000_000_u64, "time": 26_000_000_000_u64,
+                "detail": "In the last attempts, `read` failed through n1: 503: no leader.",
+            })),
         Run::new().changed(|run| run.caveats.push(unresponsive)),
         Run::new().changed(|run| run.caveats.push(unhealthy)),
         Run::new().changed(|run| run.caveats.push(unlisting)),

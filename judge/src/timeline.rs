@@ -42,8 +42,8 @@ pub enum Fact {
     // These are recorded with one failure, and cover only that.
     /// A fault that the node need not survive.
     ToleratedFault,
-    /// The nodes that refused all work after such a fault left their role without a quorum.
-    NoQuorum,
+    /// Without the nodes that refused work after such a fault, the others had no quorum, or did not serve when they were asked.
+    NeededNode,
     RestartPolicy,
     StopSignal,
     LongOutage,

@@ -80,7 +80,10 @@ fn log_reopened_at_start(rights: Rights) {
 /// The correct server has its run in [`log_reopened_at_start`].
 fn follower_with_errors_after_a_restart(rights: Rights) {
     let machine = Machine::new(rights, "", "faults = ['kill']");
-    assert_has(&with_bug(&machine, "broken-follower", 3), &["not every final read", "cannot open the store"]);
+    assert_has(
+        &with_bug(&machine, "broken-follower", 1),
+        &["kept failing through n", "cannot open the store"],
+    );
 }
 
 /// One test for each server and each kind of rights, so that they run in parallel and fail one by one.

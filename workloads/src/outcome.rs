@@ -13,8 +13,8 @@ use crate::Completion;
 // These strings are part of the format of stored histories. Only `Exchange` writes and reads them.
 const NOT_CONNECTED: &str = "not-connected";
 const NO_ANSWER: &str = "no-answer";
-const UNREADABLE: &str = "unreadable";
-const CUT_OFF: &str = "empty without Content-Length, perhaps cut off";
+const UNREADABLE: &str = history::Unreadable::TAG;
+const CUT_OFF: &str = history::Unreadable::CUT_OFF;
 const COMPACTED: &str = "compacted";
 const WRONG_BYTES: &str = "wrong-bytes";
 const UNKNOWN_NUMBER: &str = "?";

@@ -102,7 +102,7 @@ fn judge_keys(state: &FinalState, followers: &[NameId], inspection: &mut Inspect
     let writes = count(undecided.len(), "write");
     Ok(match undecided.first() {
         None => (summary.acknowledged == 0).then(|| "no write was acknowledged".to_owned()),
-        Some(Undecided::Unread) => Some(format!("no node answered the final read of {writes}")),
+        Some(Undecided::Unread) => Some(format!("no final read shows the state of {writes}")),
         Some(Undecided::NoAnswerFrom(node)) => Some(format!(
             "{writes} may be lost, or exist only on {}, which did not answer the final reads",
             state.name(*node)

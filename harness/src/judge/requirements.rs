@@ -171,7 +171,8 @@ impl Facts<'_> {
     /// Whether the system did not serve after its faults, and had not done so steadily before them either.
     fn was_overloaded(&self) -> bool {
         let Run { history, events, .. } = *self.run;
-        let has_failed = events.iter().any(|event| matches!(event, RunEvent::NotRecovered { .. }));
+        let has_failed = events.iter().any(|event| matches!(event, RunEvent::NotRecovered { .. }))
+            || self.record.caveats.iter().any(|caveat| matches!(caveat, Caveat::NotServed { .. }));
         let Some(warm_up) = self.ends(Step::WarmUp).next().filter(|_| has_failed) else { return false };
 
         let first_fault =

@@ -106,7 +106,7 @@ impl Plan {
 
         let has_sessions = matches!(self.claim().parse(), Ok(Claim::Sessions | Claim::Session(_)));
         all.extend((has_faults && has_sessions).then_some(Requirement::Session));
-        all.extend(self.repeats_functions().then_some(Step::OwnFunctions.into()));
+        all.extend(self.repeats_functions().then_some(Step::Functions.into()));
         all.extend(self.of_upgrade(&[needs.readers, self.workload.own_readers()].concat()));
         all.extend([
             Step::FinalReads.into(),

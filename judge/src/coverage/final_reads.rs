@@ -4,7 +4,9 @@
 //! A refusal is accepted only if followers gave the same one before the load, and did not serve during it. Any other
 //! error, and silence, may come from a broken node.
 
-use history::{Caveat, FaultPhase, Nanos, NodeId, Operation, Operations, Outcome, RunEvent, RunInfo};
+use history::{
+    Caveat, FaultPhase, Nanos, NodeId, Operation, Operations, Outcome, RunEvent, RunInfo, Unreadable,
+};
 use rustc_hash::FxHashSet;
 
 use super::{Measured, Need, Times, windows};
@@ -75,8 +77,12 @@ impl<'a> FinalReads<'a> {
     /// `None` unless a read through the node has failed.
     pub(crate) fn doubt(&self, node: &NodeId) -> Option<Incident> {
         let (read, sentence) = self.failure(node)?;
-        let name = name_of_line(read.error.as_deref()?);
-        let symptom = Symptom { name, ..Symptom::of_kind(UNANSWERED_READ) };
+        let error = read.error.as_deref()?;
+        let symptom = match Unreadable::parse(error) {
+            // The response is another one for each key.
+            Some(_) => Symptom::of_kind(UNREADABLE_VALUE),
+            None => Symptom { name: name_of_line(error), ..Symptom::of_kind(UNANSWERED_READ) },
+        };
 
         let text = format!("{sentence} So {}.", unmet(&node.0));
         let incident = Incident::new(symptom, Standing::Doubt(Doubt::NoAnswer), text).on(Some(node));
@@ -84,6 +90,11 @@ impl<'a> FinalReads<'a> {
             Incident { operation: Some(read.index), ..incident }
                 .during(read.call, read.ret.unwrap_or(read.call)),
         )
+    }
+
+    /// The function of the last final operation through a node.
+    pub(crate) fn last_function(&self, node: &NodeId) -> Option<String> {
+        last(self.operations, node, |at| self.operations.is_final(at)).map(|read| read.f)
     }
 
     /// A sentence about the first node whose final reads failed.
@@ -97,9 +108,17 @@ impl<'a> FinalReads<'a> {
         let read = last(operations, node, |at| operations.is_final(at))?;
         let error = read.error.as_ref()?;
 
+        let of_key = read.key.as_ref().map(|key| format!(" of key {key}")).unwrap_or_default();
+        if let Some(Unreadable(response)) = Unreadable::parse(error) {
+            let sentence = format!(
+                "Data may be corrupt: node {node} answered `{}`{of_key} with `{response}`, which is neither a value nor a known error.",
+                read.f
+            );
+            return Some((read, sentence));
+        }
+
         let served = last(operations, node, |at| operations.outcome(at) == Outcome::Ok);
         if served.as_ref().is_some_and(|operation| operation.is_final) {
-            let of_key = read.key.as_ref().map(|key| format!(" of key {key}")).unwrap_or_default();
             let sentence = format!(
                 "Node {node} served other final reads, but `{}`{of_key} failed with `{error}`.",
                 read.f
@@ -117,6 +136,7 @@ impl<'a> FinalReads<'a> {
 }
 
 const UNANSWERED_READ: &str = "unanswered-read";
+const UNREADABLE_VALUE: &str = "unreadable-value";
 
 fn unmet(nodes: &str) -> String {
     format!("not every final read was answered through {nodes}")
@@ -124,7 +144,11 @@ fn unmet(nodes: &str) -> String {
 
 /// The missing requirement that the explanation of a doubt quotes.
 pub(crate) fn quoted_requirement(doubt: &Incident) -> Option<String> {
-    doubt.node.as_ref().filter(|_| doubt.symptom.kind == UNANSWERED_READ).map(|node| unmet(&node.0))
+    doubt
+        .node
+        .as_ref()
+        .filter(|_| [UNANSWERED_READ, UNREADABLE_VALUE].contains(&&*doubt.symptom.kind))
+        .map(|node| unmet(&node.0))
 }
 
 /// The last operation through a node among those at some positions.

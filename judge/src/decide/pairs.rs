@@ -95,3 +95,19 @@ fn wait_is_not_called_starved_while_a_crash_explains_it() {
     assert_eq!(lack(LATE), (0, false));
     assert_eq!(lack(EARLY - 1), (1, true));
 }
+
+#[test]
+fn function_that_keeps_failing_blocks_only_the_examination_that_found_it() {
+    let unexplained = |millis| {
+        let step = crate::requirement::Step::Functions.into();
+        let run = Run::new().with([event(30_000, "phase", json!({"name": "final-reads"}))]);
+        let run = run.failing(Sign::PartialOutage, millis, "busy").changed(|run| {
+            run.required.functions = vec![("read", 1000)];
+            run.assessed.push((step, crate::Assessed::Unseen(String::new())));
+        });
+        run.decision().ledger.unexplained().count()
+    };
+
+    // Too few reads stay unexplained in both cases, also those under faults.
+    assert_eq!([unexplained(29_000), unexplained(31_000)], [3, 2]);
+}

@@ -7,7 +7,7 @@ use checker::assertions::covers;
 use checker::commands;
 use checker::events::fault_events;
 use checker::symptom::Symptom;
-use history::{Caveat, FaultPhase, MissingFault, Nanos};
+use history::{Caveat, FaultPhase, MissingFault, Nanos, RunPhase};
 
 use super::Draft;
 use crate::coverage::{FinalReads, fails_beside, never_succeeded};
@@ -29,7 +29,8 @@ impl Required<'_> {
     pub(crate) fn entries(&self) -> Vec<Draft> {
         let mut all = Vec::from_iter(self.measured.iter().map(|one| self.of_measured(one)));
         all.extend(self.assessment.others.iter().map(|(requirement, result)| {
-            of_assessed(requirement, result).unless_blocked(self.block_of(requirement))
+            let block = self.block_of(requirement).or_else(|| self.block_of_functions(requirement, result));
+            of_assessed(requirement, result).unless_blocked(block)
         }));
         all.extend(self.evidence.caveats.iter().filter_map(of_caveat));
 
@@ -45,6 +46,13 @@ impl Required<'_> {
 
     fn block(&self, needs: Needs<'_>) -> Option<Lack> {
         self.unless_upgrade(self.harms.block(needs))
+    }
+
+    /// The step has no end if a function kept failing in it. A refusal that it has recorded is another failure.
+    fn block_of_functions(&self, requirement: &Requirement, result: &Assessed) -> Option<Lack> {
+        let is_unseen = *requirement == Step::Functions.into() && matches!(result, Assessed::Unseen(_));
+        let last_examination = Span::since(self.evidence.began(RunPhase::FinalReads));
+        self.block(Needs::Function(None, last_examination)).filter(|_| is_unseen)
     }
 
     /// An upgrade approves a release, so a known failure makes up for no requirement of it.
@@ -131,6 +139,8 @@ impl Required<'_> {
             } else {
                 Needs::Node(node, span)
             });
+            let block = block
+                .or_else(|| self.block(Needs::Function(Some((&reads.last_function(node)?, node)), span)));
             draft.doubts.extend(doubt.filter(|_| block.is_none()));
             blocks.push(block);
         }
@@ -181,7 +191,7 @@ impl Required<'_> {
                     Needs::AllNodes(Span { from: Nanos(0), to: load.from })
                 }
                 Step::WarmUp | Step::Clients => Needs::most_of(load),
-                Step::OwnFunctions | Step::FinalReads => Needs::AllNodes(closing),
+                Step::Functions | Step::FinalReads => Needs::AllNodes(closing),
                 Step::Assertions | Step::Logs | Step::Recording | Step::Upgrade | Step::End => return None,
             },
             Requirement::MissingFault { .. }
@@ -255,7 +265,7 @@ fn meaning(requirement: &Requirement) -> Meaning {
             | Step::Upgrade
             | Step::End => Meaning::Untested,
             Step::Samples => Meaning::Unanswered("unanswered-sample"),
-            Step::OwnFunctions => Meaning::Unanswered("refused-function"),
+            Step::Functions => Meaning::Unanswered("refused-function"),
             Step::FinalReads => Meaning::Unanswered("unanswered-read"),
             Step::Logs => Meaning::Unanswered("unsearched-log"),
         },

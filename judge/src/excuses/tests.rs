@@ -132,9 +132,18 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
                 vec![Run::new().changed(|run| run.caveats.push(line)), failing(sign)]
             }
         },
-        Fact::NoQuorum => {
-            let one = || Run::new().with_caveat(errors_after_fault("n2", "not-recovered"));
-            vec![one().with_caveat(errors_after_fault("n3", "not-recovered")), one()]
+        Fact::NeededNode => {
+            let function = (sign == PartialOutage).then_some("cas");
+            let failure = json!({"kind": "not-served", "since": 0, "time": ms(AT), "function": function, "detail": "It failed."});
+            let beside = || {
+                Run::new().with_caveat(errors_after_fault("n2", "not-recovered")).with_caveat(failure.clone())
+            };
+            let without = |millis, others_served: bool| {
+                beside().with_caveat(
+                    json!({"kind": "without-nodes", "time": ms(millis), "nodes": ["n2"], "others_served": others_served}),
+                )
+            };
+            vec![without(AT, false), without(AT, true), without(AT - 1, false), beside()]
         }
         Fact::RestartPolicy => vec![exit_with("excused_by", 0.into()), failing(sign)],
         Fact::StopSignal => vec![exit_with("failed_at", "stop-signal".into()), failing(sign)],

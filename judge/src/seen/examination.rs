@@ -1,9 +1,9 @@
 //! What the examinations of a run have found: outages, nodes that stay out, and replicas that are stuck or differ.
 
 use checker::Anomaly;
-use checker::symptom::Symptom;
+use checker::symptom::{Symptom, name_of_line};
 use checker::text::{duration, joined};
-use history::{Caveat, Nanos, NodeId};
+use history::Caveat;
 
 use crate::run_health::{self, NOT_RECOVERED, RECOVERY, anomaly, show};
 use crate::{Evidence, Fact, Seen, Sign, Span};
@@ -11,7 +11,8 @@ use crate::{Evidence, Fact, Seen, Sign, Span};
 pub(crate) fn all(evidence: &Evidence<'_>) -> Vec<Seen> {
     let mut all = unserved(evidence);
     all.extend(evidence.caveats.iter().filter_map(stays_out));
-    all.extend(evidence.caveats.iter().filter_map(|caveat| errors_after_fault(caveat, evidence)));
+    all.extend(evidence.caveats.iter().filter_map(errors_after_fault));
+    all.extend(evidence.caveats.iter().filter_map(|caveat| not_served(caveat, evidence)));
 
     let of_nodes = run_health::of_nodes(evidence.events).into_iter().map(|(check, anomaly, moment)| {
         let sign = if check == run_health::REPLICAS { Sign::FailedReplica } else { Sign::BrokenInvariant };
@@ -39,39 +40,66 @@ fn unserved(evidence: &Evidence<'_>) -> Vec<Seen> {
     changes.chain(outages).collect()
 }
 
-/// A node that refused all work after a fault under which it may exit, or the outage that it has caused.
-fn errors_after_fault(caveat: &Caveat, evidence: &Evidence<'_>) -> Option<Seen> {
+/// A node that refused work after a fault under which it may exit. An outage beside it is a failure of its own.
+fn errors_after_fault(caveat: &Caveat) -> Option<Seen> {
     let Caveat::ErrorsAfterFault { time, node, anomaly: kind, error } = caveat else { return None };
-    let refusal =
+    let text =
         format!("Node {node} kept answering with errors after a fault under which it may exit: `{error}`.");
 
-    let seen = if kind != NOT_RECOVERED {
-        Seen::new(Sign::Refusal, RECOVERY, Symptom::of_kind(kind), refusal).with([Fact::ToleratedFault])
-    } else if leaves_quorum(node, *time, evidence) {
-        let text = format!(
-            "The system did not serve until {node} was restarted at {}, although the other nodes had a quorum. {refusal}",
-            show(*time)
-        );
-        Seen::new(Sign::Outage, RECOVERY, Symptom::of_kind(kind), text)
-    } else {
-        Seen::new(Sign::Outage, RECOVERY, Symptom::of_kind(kind), refusal).with([Fact::NoQuorum])
-    };
+    let seen = Seen::new(Sign::Refusal, RECOVERY, Symptom::of_kind(kind), text).with([Fact::ToleratedFault]);
     Some(seen.on(node).during(Span::at(*time)))
 }
 
-/// Whether the role of a node has a quorum without those of its nodes that refused all work in one outage.
-fn leaves_quorum(node: &NodeId, at: Nanos, evidence: &Evidence<'_>) -> bool {
-    /// The nodes of one outage are asked one after the other.
-    const SAME_OUTAGE: Nanos = Nanos::from_millis(10_000);
+/// A function that kept failing, or an outage that has lasted until nodes with errors were restarted.
+fn not_served(caveat: &Caveat, evidence: &Evidence<'_>) -> Option<Seen> {
+    let Caveat::NotServed { since, time, function, node, detail, .. } = caveat else { return None };
+    let without = evidence.caveats.iter().find_map(|other| match other {
+        Caveat::WithoutNodes { time: of, nodes, others_served } if of == time => {
+            Some((nodes, *others_served))
+        }
+        _ => None,
+    });
 
-    let Some(role) = evidence.roles.of(node) else { return false };
-    let refuses = |member: &&NodeId| {
-        evidence.caveats.iter().any(|caveat| {
-            matches!(caveat, Caveat::ErrorsAfterFault { time, node, .. }
-                if node == *member && time.0.abs_diff(at.0) <= SAME_OUTAGE.0)
-        })
+    let period =
+        format!("for {} until {}, although no fault was active", duration(*time - *since), show(*time));
+    let (sign, mut text) = match function {
+        Some(_) => {
+            (Sign::PartialOutage, format!("The system did not recover: {detail} That lasted {period}."))
+        }
+        None => (Sign::Outage, format!("The system did not serve {period}. {detail}")),
     };
-    role.nodes.iter().filter(refuses).count() <= role.spare()
+    if let Some((nodes, others_served)) = without {
+        let nodes = joined(nodes, ", ");
+        text += &match others_served {
+            true => format!(
+                " After its fault {nodes} may exit or refuse work, but not stop the other nodes: they served as soon as it was down."
+            ),
+            false => format!(" The other nodes could not serve without {nodes}."),
+        };
+    }
+
+    let is_needed = without.is_some_and(|(_, others_served)| !others_served);
+    let seen = Seen { node: node.clone(), ..Seen::new(sign, RECOVERY, symptom_of(caveat), text) };
+    Some(seen.with(is_needed.then_some(Fact::NeededNode)).during(Span { from: *since, to: *time }))
+}
+
+/// The keys and the node are others in each run, so the function and its error are the name.
+fn symptom_of(caveat: &Caveat) -> Symptom {
+    let name = match caveat {
+        Caveat::NotServed { function: Some(function), error, .. } => {
+            format!("{function}: {}", name_of_line(error))
+        }
+        _ => String::new(),
+    };
+    Symptom { name, ..Symptom::of_kind(NOT_RECOVERED) }
+}
+
+/// The function of a [`Sign::PartialOutage`].
+pub(crate) fn failed_function<'a>(seen: &Seen, caveats: &'a [Caveat]) -> Option<&'a str> {
+    caveats.iter().find_map(|caveat| match caveat {
+        Caveat::NotServed { function, .. } if symptom_of(caveat) == seen.symptom => function.as_deref(),
+        _ => None,
+    })
 }
 
 /// A member that runs, and has not recovered.

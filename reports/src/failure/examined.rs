@@ -32,3 +32,14 @@ pub(super) fn first_difference(events: &[RunEvent]) -> Option<Nanos> {
     let mut reports = (0..events.len()).filter(|at| matches!(events[*at], RunEvent::Replica { .. }));
     reports.find(|at| differ(&events[..=*at])).map(|at| events[at].time())
 }
+
+/// The functions that an examination has found failing at that time and place, although the system served.
+pub(super) fn failed_functions<'a>(kind: &str, sighting: &Sighting, caveats: &'a [Caveat]) -> Vec<&'a str> {
+    let function = |caveat: &'a Caveat| match caveat {
+        Caveat::NotServed { time, function, node, .. } if *time == sighting.to && *node == sighting.node => {
+            function.as_deref()
+        }
+        _ => None,
+    };
+    caveats.iter().filter(|_| kind == "not-recovered").filter_map(function).collect()
+}

@@ -190,6 +190,14 @@ fn place(failure: &mut Failure, run: &Run, evidence: &Evidence<'_>, Seen { sight
 
     // The history does not have the requests of an examination, which may have succeeded later.
     let outage = outage::of(evidence, &sighting, &run.history.operations, &run.events);
+
+    // Other requests went on succeeding beside a function that failed, so the history does not show when that began.
+    let functions = examined::failed_functions(kind, &sighting, &run.caveats);
+    failure
+        .headline
+        .extend((!functions.is_empty()).then(|| format!(": `{}` kept failing", functions.join("`, `"))));
+    let outage = outage.filter(|_| functions.is_empty());
+
     let circumstances = match outage.filter(|outage| passed <= Some(outage.last_success)) {
         Some(outage) => {
             period = Period { began: outage.last_success, lasts: true, ..period };
@@ -198,7 +206,7 @@ fn place(failure: &mut Failure, run: &Run, evidence: &Evidence<'_>, Seen { sight
             }
             cause::of_outage(&run.faults, &outage, evidence.failing)
         }
-        None if examined::shows(kind) => {
+        None if examined::shows(kind) || !functions.is_empty() => {
             period = Period { began: passed.unwrap_or(run.load.0).min(sighting.from), lasts: true, ..period };
             failure.events.extend(passed.map(last_success));
             cause::of_window(&run.faults, sighting.node.as_ref(), (period.began, sighting.from))

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use formats::requirement::Step;
 use history::{Caveat, NodeId, RunEvent, RunPhase};
+use judge::requirement::Step;
 use nemesis::queue::{After, Examined};
 use parking_lot::Mutex;
 use tokio::task::block_in_place;
@@ -216,7 +216,7 @@ impl Run<'_> {
         if serves && self.asks_functions() {
             let functions = Box::pin(examination.functions());
             if self.phases.run("Examining", "every function", functions).await? {
-                self.step_ended(Step::OwnFunctions, []);
+                self.step_ended(Step::Functions, []);
             }
         }
 

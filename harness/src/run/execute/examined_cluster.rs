@@ -427,8 +427,16 @@ impl ExaminedSystem for ExaminedCluster<'_> {
         match observation {
             Observation::NotServed { limit, detail } => self.record_outage(limit, detail).await,
             Observation::Asked(functions) => *self.asked.lock() = Some(functions),
-            Observation::Declined(sentences) => self.run.step_ended(Step::OwnFunctions, [sentences]),
-            Observation::Caveat(caveat) => self.caveat(caveat),
+            Observation::Declined(sentences) => self.run.step_ended(Step::Functions, [sentences]),
+            Observation::Caveat(caveat) => {
+                if let Caveat::NotServed { time, detail, .. } = &caveat {
+                    self.cluster
+                        .exhausted_quota(*time, detail)
+                        .into_iter()
+                        .for_each(|full| self.caveat(full));
+                }
+                self.caveat(caveat);
+            }
             Observation::Replicas(reports) => {
                 for Report { time, node, replica: Replica { applied, digest } } in reports {
                     let role = self.cluster.role_of(&node);
