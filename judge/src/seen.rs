@@ -3,9 +3,9 @@
 pub(crate) mod checks;
 pub(crate) mod examination;
 pub(crate) mod processes;
-pub mod unseen_sync;
 pub(crate) mod samples;
 pub(crate) mod servers;
+pub mod unseen_sync;
 pub(crate) mod upgrade;
 
 use checker::Anomaly;
@@ -36,6 +36,8 @@ pub enum Sign {
     Panic,
     /// The system did not serve although no fault was active.
     Outage,
+    /// The same for one function: on some keys or all, or through one node.
+    PartialOutage,
     /// A running node did not respond.
     Silence,
     /// A running node kept answering with errors.
@@ -73,6 +75,7 @@ impl Sign {
             | Self::ChildCrash
             | Self::ChildAbort
             | Self::Outage
+            | Self::PartialOutage
             | Self::Silence
             | Self::Refusal
             | Self::MissingMember

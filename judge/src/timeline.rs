@@ -42,12 +42,12 @@ pub enum Fact {
     // These are recorded with one failure, and cover only that.
     /// A fault that the node need not survive.
     ToleratedFault,
-    /// The nodes that refused all work after such a fault left their role without a quorum.
-    NoQuorum,
     /// The line has a string of `allowed_log`.
     AllowedLine,
     /// A fault had just hit the node, its links or a role that it needs.
     RecentFault,
+    /// Without the nodes that refused work after such a fault, the others had no quorum, or did not serve when they were asked.
+    NeededNode,
     RestartPolicy,
     /// A role had answered a process nothing since a fault cut their connection, and the process logged no panic.
     LostConnection,

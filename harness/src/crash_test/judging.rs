@@ -354,7 +354,10 @@ impl Job<'_> {
                     _ if assertions::covers(assertions::FAILED, kind) => Sign::BrokenInvariant,
                     _ => Sign::ForbiddenLine,
                 };
-                Failure { message: incident.symptom.name.clone(), ..failure(Proof::Node(sign), &quoted_line(line)) }
+                Failure {
+                    message: incident.symptom.name.clone(),
+                    ..failure(Proof::Node(sign), &quoted_line(line))
+                }
             }
             _ => Failure { quote: String::new(), ..failure(Proof::Response, anomaly.name()) },
         }
