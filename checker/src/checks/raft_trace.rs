@@ -39,7 +39,7 @@ use history::NodeId;
 use serde::Deserialize;
 
 use self::replay::{Evidence, Judge, Log};
-use crate::Finding;
+use crate::{Anomaly, Finding};
 
 pub use self::steps::{Located, Step};
 
