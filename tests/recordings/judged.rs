@@ -58,13 +58,31 @@ impl Judged {
         failures
     }
 
-    /// The reason of the verdict, and a line for each incident.
+    /// Why each open entry of the ledger is open.
+    pub(crate) fn lacks(&self) -> BTreeSet<String> {
+        let reasons = list(&self.stored["ledger"]).iter().filter_map(|entry| entry.get("because"));
+
+        // A reason with fields is an object with one key.
+        let name = |reason: &Value| match reason.as_object() {
+            Some(tagged) => tagged.keys().cloned().collect(),
+            None => text(reason).to_owned(),
+        };
+        reasons.map(name).collect()
+    }
+
+    /// The reason of the verdict, and a line for each incident and for each entry of the ledger that is not shown.
     pub(crate) fn reasons(&self) -> String {
         let mut lines = vec![format!("{}: {}", self.outcome(), self.run.verdict.reason)];
         for incident in list(&self.stored["incidents"]) {
             let words = ["kind", "title", "name", "node"].map(|field| text(&incident[field]));
             let symptom = Vec::from_iter(words.into_iter().filter(|word| !word.is_empty())).join(" | ");
             lines.push(format!("  {} ({}): {symptom}", standing(incident), incident["count"]));
+        }
+
+        for entry in list(&self.stored["ledger"]).iter().filter(|entry| entry["state"] != "shown") {
+            let mut entry = entry.clone();
+            entry.as_object_mut().unwrap().remove("explanation");
+            lines.push(format!("  {entry}"));
         }
         self.without_folder(&(lines.join("\n") + "\n"))
     }

@@ -14,6 +14,7 @@ use flate2::read::GzDecoder;
 use crate::judged::{FOLDER, Judged};
 
 /// Each recording with its outcome, and with all its failures: the kind, and then `violation` or the reason of the doubt or excuse.
+/// `open` is followed by a reason for which the ledger has open entries.
 const RECORDINGS: &[(&str, RunOutcome, &[&str])] = &[
     ("correct-cluster", Valid, &[]),
     ("empty-log", Valid, &[]),
@@ -25,18 +26,33 @@ const RECORDINGS: &[(&str, RunOutcome, &[&str])] = &[
         &["G-single violation", "causality-violation violation", "lost-update violation"],
     ),
     ("wrong-bytes", Violation, &["wrong-bytes violation"]),
-    ("two-leaders", Violation, &["two-leaders violation"]),
-    ("exit-at-restart", Violation, &["crash violation", "restart-failed violation"]),
-    ("panic-at-stop", Violation, &["crash violation"]),
-    ("aborted-child", Violation, &["crash violation"]),
-    ("two-panics", Violation, &["crash violation", "forbidden-log violation"]),
-    ("hang-after-restart", Violation, &["not-recovered violation"]),
-    ("hung-follower", Violation, &["unresponsive violation"]),
-    ("unhealthy-node", Violation, &["unhealthy violation"]),
-    ("unavailable", Violation, &["slow-recovery violation", "unavailable violation", "untested untested"]),
+    ("two-leaders", Violation, &["two-leaders violation", "open idle"]),
+    ("exit-at-restart", Violation, &["crash violation", "restart-failed violation", "open blocked"]),
+    ("panic-at-stop", Violation, &["crash violation", "open idle", "open too-few"]),
+    ("aborted-child", Violation, &["crash violation", "open idle"]),
+    ("two-panics", Violation, &["crash violation", "forbidden-log violation", "open blocked"]),
+    ("hang-after-restart", Violation, &["not-recovered violation", "open blocked"]),
+    ("hung-follower", Violation, &["unresponsive violation", "open blocked"]),
+    ("unhealthy-node", Violation, &["unhealthy violation", "open idle"]),
+    (
+        "unavailable",
+        Violation,
+        &[
+            "slow-recovery violation",
+            "unavailable violation",
+            "untested untested",
+            "open idle",
+            "open too-few",
+            "open untested",
+        ],
+    ),
     ("failed-assertion", Violation, &["assertion-failed:index-matches-log violation"]),
-    ("final-fails", Violation, &["command-failed:final violation", "command-failed:run fault"]),
-    ("wrong-data-after-long-outage", Violation, &["command-failed:run violation"]),
+    (
+        "final-fails",
+        Violation,
+        &["command-failed:final violation", "command-failed:run fault", "open blocked"],
+    ),
+    ("wrong-data-after-long-outage", Violation, &["command-failed:run violation", "open failed-fast"]),
     ("crash-test-late-fsync", Violation, &["nonlinearizable violation"]),
     // Excuses.
     ("inconclusive-test", Valid, &["command-failed:run inconclusive"]),
@@ -45,26 +61,47 @@ const RECORDINGS: &[(&str, RunOutcome, &[&str])] = &[
     ("status-1-at-stop", Valid, &["exit stop-signal"]),
     ("watchdog-after-pause", Valid, &["crash watchdog"]),
     ("exit-at-disk-error", Valid, &["exit fault", "forbidden-log fault"]),
-    ("too-few-descriptors", Infrastructure, &["undecided-check machine"]),
     ("crash-test-strict-disk", Valid, &["nonlinearizable strict-disk"]),
     ("crash-test-torn-write", Valid, &["torn-write-refusal torn-write"]),
-    ("crash-test-first-start", Unknown, &["crash first-start"]),
-    ("panic-with-restart-always", Valid, &["exit restart", "panic not-forbidden"]),
     // Doubts.
+    ("panic-with-restart-always", Unknown, &["exit restart", "panic panic"]),
     ("loss-seen-once", Unknown, &["command-failed:run fault", "command-failed:run not-repeated"]),
-    ("command-hangs", Unknown, &["command-hangs no-answer", "untested untested"]),
-    ("broken-follower", Unknown, &["unanswered-read no-answer"]),
-    ("missing-log", Unknown, &["unsearched-log no-answer"]),
-    ("setup-fails", Infrastructure, &["command-failed:setup not-started"]),
+    (
+        "command-hangs",
+        Unknown,
+        &["command-hangs no-answer", "untested untested", "open idle", "open unanswered", "open untested"],
+    ),
+    ("broken-follower", Unknown, &["unanswered-read no-answer", "open unanswered"]),
+    ("missing-log", Unknown, &["unsearched-log no-answer", "open unanswered"]),
+    (
+        "setup-fails",
+        Infrastructure,
+        &[
+            "command-failed:setup not-started",
+            "open broken",
+            "open idle",
+            "open too-few",
+            "open undecided",
+            "open unfinished",
+            "open unmet",
+            "open unseen",
+        ],
+    ),
+    ("crash-test-first-start", Unknown, &["crash first-start", "open unmet"]),
     // Open requirements.
-    ("too-few-operations", Unknown, &[]),
-    ("fault-misses-data", Unknown, &["untested untested"]),
-    ("no-failover", Unknown, &[]),
-    ("no-value-returned", Unknown, &[]),
-    ("commands-meet-no-fault", Unknown, &[]),
-    ("lock-never-free", Unknown, &[]),
-    ("no-increment", Unknown, &[]),
-    ("killed-run", Unknown, &[]),
+    ("too-few-operations", Unknown, &["open too-few"]),
+    ("fault-misses-data", Unknown, &["untested untested", "open missing-fault"]),
+    ("no-failover", Unknown, &["open idle", "open too-few", "open unmet"]),
+    ("no-value-returned", Unknown, &["open unmet"]),
+    ("commands-meet-no-fault", Unknown, &["open too-few", "open unmet"]),
+    ("lock-never-free", Unknown, &["open idle"]),
+    ("no-increment", Unknown, &["open unmet"]),
+    (
+        "too-few-descriptors",
+        Infrastructure,
+        &["open broken", "open too-few", "open undecided", "open unfinished", "open unseen"],
+    ),
+    ("killed-run", Unknown, &["open too-few", "open unfinished", "open unseen"]),
 ];
 
 /// The recordings whose terminal output, JUnit file and `failure.md` are compared.
@@ -90,8 +127,10 @@ fn each_recording_has_its_outcome_and_its_failures() {
         let judged = Judged::recording(name);
         let expected = BTreeSet::from_iter(failures.iter().copied().map(str::to_owned));
 
-        if judged.outcome() != *outcome || judged.failures() != expected {
-            wrong.push(format!("{name}: {:?} with {:?}", judged.outcome(), judged.failures()));
+        let mut found = judged.failures();
+        found.extend(judged.lacks().iter().map(|lack| format!("open {lack}")));
+        if judged.outcome() != *outcome || found != expected {
+            wrong.push(format!("{name}: {:?} with {found:?}", judged.outcome()));
         }
     }
     assert!(wrong.is_empty(), "these differ from the table:\n{}", wrong.join("\n"));

@@ -196,7 +196,8 @@ mod long {
     #[test]
     #[ignore = "part of `cargo xtask ci`"]
     fn upgrade_migrates_while_only_the_database_runs_and_quotes_what_fails() {
-        let line = "run kv.toml --baseline old.tar --faults none --time-limit 3s --extend 90s --rate 100 --seed 1";
+        let line =
+            "run kv.toml --baseline old.tar --faults none --time-limit 3s --extend 90s --rate 100 --seed 1";
         let Some(machine) = released("if redis-cli -e -h app ping; then exit 1; fi", "true") else { return };
         machine.run(0, line);
 
