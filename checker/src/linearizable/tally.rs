@@ -63,8 +63,8 @@ impl Tally {
         scanned: &Scanned,
         searched: &mut [Anomaly],
     ) {
-        let vanished = |proof: &mut dyn Iterator<Item = usize>, wrong| {
-            let write = scanned.register.as_ref()?.vanished(operations, proof, wrong)?;
+        let vanished = |proof: Vec<usize>, wrong| {
+            let write = scanned.register.as_ref()?.vanished(operations, proof.into_iter(), wrong)?;
             Some(operations.index(write))
         };
 
@@ -81,13 +81,19 @@ impl Tally {
             // One read of a set can be wrong in several ways.
             explained.extend((titles.len() == 1 && titles != [LOST_WRITE]).then_some(at));
 
-            let mut proof = anomaly.operations.iter().filter_map(|index| operations.position_of(*index));
+            // The shortest proof can have an old write, which a later one has replaced.
+            let proof = match scanned.wrong.iter().find(|one| one.at == at) {
+                Some(one) => one.why.others(),
+                None => {
+                    anomaly.operations.iter().filter_map(|index| operations.position_of(*index)).collect()
+                }
+            };
             self.cases.push(Case {
                 title: anomaly.title.clone(),
                 partition,
                 wrong,
                 reason: Reason::Searched(Box::new((anomaly.explanation.clone(), anomaly.operations.clone()))),
-                vanished: vanished(&mut proof, at),
+                vanished: vanished(proof, at),
             });
         }
 
@@ -97,7 +103,7 @@ impl Tally {
             partition,
             wrong: operations.index(one.at),
             reason: Reason::Scanned(one.why.map(|at| operations.index(at))),
-            vanished: vanished(&mut one.why.others().into_iter(), one.at),
+            vanished: vanished(one.why.others(), one.at),
         }));
         self.lost_writes.insert(partition, scanned.lost_writes);
     }
@@ -137,9 +143,13 @@ impl Tally {
 
 impl Finding {
     /// Calls a write lost if nothing returns it after a restart, although the node has caught up, also where no proof was shown for it.
-    /// `was_restarted` says whether all copies in memory were gone between two moments.
+    /// `has_exited` says whether a node has exited between two moments. Without a node it asks about all nodes that have the data.
     #[doc(hidden)]
-    pub fn name_losses(&mut self, operations: &Operations, was_restarted: &dyn Fn(Nanos, Nanos) -> bool) {
+    pub fn name_losses(
+        &mut self,
+        operations: &Operations,
+        has_exited: &dyn Fn(Option<&str>, Nanos, Nanos) -> bool,
+    ) {
         if self.anomalies.is_empty() {
             return;
         }
@@ -147,7 +157,13 @@ impl Finding {
         let freshness = LazyCell::new(|| Freshness::of(operations));
         let is_lost = |case: &Case| {
             let acknowledged = operations.ret(operations.position_of(case.vanished?)?)?;
-            Some(was_restarted(acknowledged, freshness.at(operations, operations.position_of(case.wrong)?)?))
+            let wrong = operations.position_of(case.wrong)?;
+            let fresh = freshness.at(operations, wrong)?;
+
+            // A node that has restarted once more has to catch up again.
+            let node = operations.names().get(operations.node(wrong));
+            let is_behind = has_exited(node, fresh, operations.call(wrong));
+            Some(has_exited(None, acknowledged, fresh) && !is_behind)
         };
         let shown: FxHashMap<u64, usize> = self
             .anomalies

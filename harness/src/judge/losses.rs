@@ -23,7 +23,10 @@ pub(super) fn retitle(findings: &mut [Finding], operations: &Operations, events:
     let exits =
         Vec::from_iter(events.iter().filter(|event| matches!(event, RunEvent::Exited { .. })).cloned());
     for finding in findings {
-        finding.name_losses(operations, &|from, to| was_restarted(&exits, roles, from, to));
+        finding.name_losses(operations, &|node, from, to| match node {
+            Some(node) => has_exited(&exits, &NodeId(node.to_owned()), from, to),
+            None => was_restarted(&exits, roles, from, to),
+        });
     }
 }
 

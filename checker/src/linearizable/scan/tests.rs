@@ -94,7 +94,7 @@ fn key_is_searched_beyond_its_first_violation() {
 }
 
 /// The symptoms of 30 stale keys, a restart, these operations, and a read that misses a write which is then replaced.
-fn after_restart(operations: &[Value]) -> String {
+fn after_restart(operations: &[Value], exits: &[u64]) -> String {
     let stale = (0..30).flat_map(|key| stale_key(&key.to_string()));
     let later =
         [json!(["read", null, null, "7"]), json!(["write", 3, null, "7"]), json!(["read", null, 3, "7"])];
@@ -104,19 +104,24 @@ fn after_restart(operations: &[Value]) -> String {
     let mut finding = check(Spec::Register, &rows);
     assert_eq!(symptoms(&finding), "stale read: 30 of 30 keys");
 
-    finding.name_losses(&rows.history().operations, &|from, to| (from..=to).contains(&Nanos(1198)));
+    finding.name_losses(&rows.history().operations, &|_, from, to| {
+        exits.iter().any(|exit| (from..=to).contains(&Nanos(*exit)))
+    });
     symptoms(&finding)
 }
 
 #[test]
 fn restart_tells_an_overwritten_loss_from_the_stale_reads_before_it() {
     let fresh = [json!(["write", 5, null, "0"]), json!(["read", null, 5, "0"])];
-    assert_eq!(after_restart(&fresh), "lost write: 1 of 30 keys; stale read: 30 of 30 keys");
+    assert_eq!(after_restart(&fresh, &[1198]), "lost write: 1 of 30 keys; stale read: 30 of 30 keys");
 }
 
 #[test]
 fn node_that_may_still_replay_its_log_has_lost_nothing() {
-    assert_eq!(after_restart(&[json!(["read", null, 2, "0"])]), "stale read: 30 of 30 keys");
+    assert_eq!(after_restart(&[json!(["read", null, 2, "0"])], &[1198]), "stale read: 30 of 30 keys");
+
+    let fresh = [json!(["write", 5, null, "0"]), json!(["read", null, 5, "0"])];
+    assert_eq!(after_restart(&fresh, &[1198, 1218]), "stale read: 30 of 30 keys");
 }
 
 struct Cell;
