@@ -110,7 +110,7 @@ mod tests {
     fn explains(proof: &[(&'static str, u64)]) -> bool {
         let mut rows = Rows::default();
         for (function, call) in proof {
-            rows.push(0, (function, Value::Null), (Outcome::Ok, Value::Null), (*call, call + 1));
+            rows.push(0, (*function, Value::Null), (Outcome::Ok, Value::Null), (*call, call + 1));
         }
         let operations = rows.history().operations;
         let anomaly =
