@@ -12,6 +12,8 @@ use serde::{Deserialize, Serialize};
 
 /// The incidents of each [`Standing::rank`]. Further symptoms become the one of [`Symptom::unlisted`].
 pub const MOST_INCIDENTS: usize = 1000;
+/// The kind of the doubt for a check that has given up.
+pub const UNDECIDED_CHECK: &str = "undecided-check";
 /// The listed occurrences of each rank in one incident. Further ones are counted.
 const MOST_OCCURRENCES: usize = 10;
 
@@ -37,6 +39,7 @@ pub enum Excuse {
     StopSignal,
     #[strum(to_string = "a watchdog may have aborted a worker that a fault delayed")]
     Watchdog,
+    /// Only stored verdicts have it.
     #[strum(to_string = "`forbidden_log` does not name the line")]
     NotForbidden,
     #[strum(to_string = "`allowed_log` names the line")]

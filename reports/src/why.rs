@@ -1,10 +1,11 @@
 //! Why a run or a check has no result, and what to do next.
 
-use checker::{CheckOutcome, CheckResult, RunOutcome, Verdict};
+use checker::{CheckOutcome, RunOutcome, Verdict};
 use formats::campaign::Build;
 use formats::crash_test::Sweep;
 use history::{FaultPhase, RunEvent};
 use judge::harness_error;
+use judge::incident::UNDECIDED_CHECK;
 use judge::run_health::failed_start;
 
 use crate::errors::Errors;
@@ -88,7 +89,7 @@ fn client_errors(errors: &Errors) -> Option<String> {
 }
 
 /// The one step that can give the run a result.
-fn advice(Run { verdict, reason, missing_faults, events, .. }: &Run) -> String {
+fn advice(Run { verdict, reason, failures, missing_faults, events, .. }: &Run) -> String {
     if events.iter().any(|event| matches!(event, RunEvent::Interrupted { .. })) {
         return "Repeat the run, and let it end.".to_owned();
     }
@@ -99,8 +100,8 @@ fn advice(Run { verdict, reason, missing_faults, events, .. }: &Run) -> String {
         return format!("To test {}, {}.", missing.fault, missing.fix);
     }
 
-    let has_given_up = |check: &CheckResult| check.outcome == CheckOutcome::Unknown && !check.is_untested();
-    match verdict.checks.iter().any(has_given_up) && verdict.coverage.missing.is_empty() {
+    let has_given_up = failures.iter().any(|failure| failure.symptom.kind == UNDECIDED_CHECK);
+    match has_given_up && verdict.coverage.missing.is_empty() {
         true => "If a check has reached its limit, run `shakedown check` on this run with a larger --check-time-limit or \
                  --check-memory-limit. Otherwise fix the cause above.",
         false => FIX_THE_CAUSE,

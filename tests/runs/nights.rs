@@ -75,13 +75,14 @@ fn add(stored: &mut StoredVerdict, failure: &Incident, others: usize) {
             incidents.add(known);
         }
     }
-    incidents.add(failure.clone());
 
     let verdict = &mut stored.verdict;
+    let mut failure = failure.clone();
     if failure.standing == Standing::Violation {
+        failure.id = format!("A{}", verdict.anomalies.len() + 1);
         verdict.outcome = RunOutcome::Violation;
         verdict.anomalies.push(Anomaly {
-            id: format!("A{}", verdict.anomalies.len() + 1),
+            id: failure.id.clone(),
             kind: failure.symptom.kind.clone(),
             explanation: failure.explanation.clone(),
             ..Anomaly::default()
@@ -89,7 +90,9 @@ fn add(stored: &mut StoredVerdict, failure: &Incident, others: usize) {
     } else if verdict.outcome == RunOutcome::Valid {
         verdict.outcome = RunOutcome::Unknown;
     }
-    stored.incidents = incidents.of_verdict(&verdict.anomalies, &|incident, _| incident);
+
+    incidents.add(failure);
+    stored.incidents = incidents.sorted();
 }
 
 fn assert_is_not_green(dir: &Folder, green: &Summary, row: &Row, failure: &Incident, others: usize) {

@@ -8,7 +8,7 @@ use formats::crash_test::{CrashFinding, CrashTally, Sweep};
 use internal::crash::Crash;
 use internal::lists::Order;
 use internal::text::count;
-use judge::incident::{Doubt, Excuse, Incident, Incidents, Standing};
+use judge::incident::{Doubt, Excuse, Incident, Incidents, Standing, UNDECIDED_CHECK};
 use judge::requirement::Requirement;
 use machine::disk::recording::Class;
 
@@ -97,7 +97,7 @@ impl Tally {
     /// Notes that the checks of a history have given up.
     pub(super) fn undecided(&mut self, sentence: String) {
         self.note(Incident::new(
-            Symptom::of_kind("undecided-check"),
+            Symptom::of_kind(UNDECIDED_CHECK),
             Standing::Doubt(Doubt::Undecided),
             sentence,
         ));

@@ -6,7 +6,7 @@ use internal::lists::distinct;
 
 use super::Draft;
 use crate::harm::{Harms, Needs};
-use crate::incident::{Doubt, Standing};
+use crate::incident::{Doubt, Standing, UNDECIDED_CHECK};
 use crate::ledger::{Entry, Lack, State, Subject};
 use crate::run_health::{NAMES, REPLICAS};
 use crate::seen::Judged;
@@ -99,5 +99,5 @@ fn undecided(check: &CheckResult, subject: Subject) -> Option<Draft> {
 
     let text = format!("The check `{}` could not decide: {why}.", check.name);
     let draft = Draft::from(Entry::open(subject, Lack::Undecided, text));
-    Some(draft.doubting(Symptom::of_kind("undecided-check"), Doubt::Undecided))
+    Some(draft.doubting(Symptom::of_kind(UNDECIDED_CHECK), Doubt::Undecided))
 }

@@ -7,7 +7,7 @@ use history::{Caveat, FaultPhase, Nanos, RunEvent, RunPhase};
 
 use super::Draft;
 use crate::harm::{Harms, Needs};
-use crate::incident::{Doubt, Incident, Standing};
+use crate::incident::{Doubt, Incident, Standing, UNDECIDED_CHECK};
 use crate::ledger::{Entry, Lack, Subject};
 use crate::run_health::{first_acknowledged, has_ended};
 use crate::timeline::starved;
@@ -73,7 +73,7 @@ fn broken_check(error: &CheckError, evidence: &Evidence<'_>) -> Draft {
         error => format!("the adapter of {} recorded an invalid history: {error}", evidence.info.target),
     };
     let text = format!("The history was not checked: {error}");
-    let doubt = Incident::new(Symptom::of_kind("undecided-check"), Standing::Doubt(Doubt::Undecided), text);
+    let doubt = Incident::new(Symptom::of_kind(UNDECIDED_CHECK), Standing::Doubt(Doubt::Undecided), text);
     Draft { doubts: vec![doubt], ..broken(cause) }
 }
 
