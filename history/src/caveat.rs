@@ -44,7 +44,7 @@ pub enum Caveat {
         /// Complete sentences.
         detail: String,
     },
-    /// A worker did not connect again after the last heal. It is a remark that is also shown with failed operations.
+    /// A worker did not connect again after the last heal. It is a doubt that is also shown with failed operations.
     UnconnectedWorker {
         /// Complete sentences.
         detail: String,
@@ -336,7 +336,7 @@ impl Caveat {
     /// What this caveat adds to a verdict, if it is only to be shown.
     pub fn note(&self) -> Option<Note> {
         match self {
-            Self::Remark { detail } | Self::UnconnectedWorker { detail } => Some(Topic::Remark.note(detail)),
+            Self::Remark { detail } => Some(Topic::Remark.note(detail)),
             Self::Note(note) => Some(note.clone()),
             _ => None,
         }

@@ -1,6 +1,7 @@
 //! The one table that says what a failure means beside a recorded fact. The first row that applies decides.
 //!
-//! A failure without a row is a violation or a doubt, by its [`Sign`]. No other code excuses a failure, or makes a doubt of one.
+//! A failure without a row is a violation or a doubt, by its [`Sign`]. What counts as a failure in the first place is the
+//! matter of its check or examination: an outage without a quorum is none, for example.
 //! `docs/reference/excuses.md` is generated from the table.
 
 #[cfg(test)]

@@ -27,6 +27,8 @@ pub(crate) enum Needs<'a> {
     AllNodes(Span),
     /// That, and replicas that agree.
     Replicas(Span),
+    /// All nodes, whether the system serves or not.
+    Processes(Span),
     /// All nodes, and an execution of one of these commands that passes.
     Command(&'a [String], Span),
 }
@@ -160,6 +162,7 @@ impl<'a> Harm<'a> {
             | Sign::Panic
             | Sign::Refusal
             | Sign::MissingMember
+            | Sign::UnconnectedWorker
             | Sign::UnansweredChange
             | Sign::RefusedStart
             | Sign::WrongResult
@@ -177,6 +180,7 @@ impl<'a> Harm<'a> {
         | Needs::Function(_, span)
         | Needs::AllNodes(span)
         | Needs::Replicas(span)
+        | Needs::Processes(span)
         | Needs::Command(_, span)) = needs;
 
         let is_needed = match (&self.loss, needs) {
@@ -186,6 +190,7 @@ impl<'a> Harm<'a> {
                 })
             }
             (Loss::Function(..), _) | (_, Needs::Function(..)) => false,
+            (Loss::Service, Needs::Processes(_)) => self.failure.seen.sign != Sign::Outage,
             (Loss::Service, _) => true,
             (Loss::Node(lost), Needs::Node(node, _)) => *lost == node,
             (Loss::Node(_), needs) => !matches!(needs, Needs::Service(_) | Needs::Count { .. }),

@@ -84,6 +84,8 @@ pub enum Doubt {
     Unsteady,
     #[strum(to_string = "the command of the node has hidden how its server ended")]
     HiddenExit,
+    #[strum(to_string = "the worker may connect only when it has work")]
+    Unconnected,
     #[strum(to_string = "it may be a limit that the description does not state")]
     Changed,
     #[strum(to_string = "the test could not begin")]
@@ -112,6 +114,7 @@ impl Doubt {
             | Self::Leftovers
             | Self::NoAnswer
             | Self::HiddenExit
+            | Self::Unconnected
             | Self::Changed
             | Self::Unsteady
             | Self::FirstStart

@@ -186,6 +186,10 @@ impl Run {
             Sign::Silence => return self.with_caveat(asked("unresponsive")),
             Sign::Refusal => return self.with_caveat(asked("unhealthy")),
             Sign::MissingMember => return self.with_caveat(asked("members-missing")),
+            Sign::UnconnectedWorker => {
+                self.caveats
+                    .push(Caveat::UnconnectedWorker { detail: format!("The {word} has got no answer.") });
+            }
             Sign::FailedReplica => {
                 let states = [replica(millis, "n2", millis, "a"), replica(millis, "n1", millis, "b")];
                 self.events.extend(states);

@@ -1,6 +1,7 @@
 //! What a verdict says besides its cause. Nothing here changes an outcome.
 
 use checker::order::TimeSpan;
+use checker::symptom::LOG_SAYS;
 use checker::text::{Precision, grouped};
 use checker::verdict::LOSSES;
 use checker::{Anomaly, RunOutcome, Verdict};
@@ -61,10 +62,13 @@ fn excused(judged: &[Judged]) -> Vec<String> {
     let restarted = refusing
         .map(|(_, node)| format!("Node {node} needed a restart after a fault under which it may exit."));
 
-    let aborted = with(Excuse::Watchdog).map(|(_, node)| {
-        format!("A process of node {node} was aborted; a fault may have made its manager do that.")
+    let aborted = with(Excuse::Watchdog).find_map(|(seen, node)| match &seen.proof {
+        Proof::Line(quoted) => Some(format!(
+            "A process of node {node} was aborted; a fault may have made its manager do that. {LOG_SAYS}{quoted}."
+        )),
+        _ => None,
     });
-    given_up.into_iter().chain(distinct(restarted)).chain(distinct(aborted)).collect()
+    given_up.into_iter().chain(distinct(restarted)).chain(aborted).collect()
 }
 
 /// Names a flood of messages between programs. It delays the requests of clients, or displaces them.

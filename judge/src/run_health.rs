@@ -225,7 +225,12 @@ pub fn divergence(events: &[RunEvent]) -> Option<Finding> {
     let is_alone = replicas.iter().all(|replica| replica.node == replicas[0].node);
     let is_decided =
         is_alone || last.is_empty() || !anomalies.is_empty() || by_index.any(|all| all.len() > 1);
-    let doubt = (!is_decided).then(|| "no two replicas had applied the same part of the log".to_owned());
+    let apart = (!is_decided).then(|| "no two replicas had applied the same part of the log".to_owned());
+    let disturbed =
+        stays(replicas).into_iter().find(|stay| !stay.is_proven(events)).map(|Stay { node, .. }| {
+            format!("{node} stayed behind the leader, but it restarted or the machine stalled meanwhile")
+        });
+    let doubt = apart.or(disturbed);
     let remark =
         last.is_empty().then(|| "the nodes report their progress, but no digests of their data".into());
     // A node can report several times.
@@ -255,23 +260,47 @@ fn diverged(replicas: &[Replica]) -> Option<Anomaly> {
     (details.len() > 1).then(|| Anomaly { details, ..anomaly("replicas-diverged", text) })
 }
 
-/// Finds members that made no progress for [`PATIENCE`] although they were behind the leader. The first replica of an
-/// examination is the leader's, and a write was acknowledged after it.
+/// A member that was behind the leader, and at the same index for [`PATIENCE`].
+struct Stay<'a> {
+    node: &'a NodeId,
+    applied: u64,
+    from: Nanos,
+    to: Nanos,
+}
+
+impl Stay<'_> {
+    fn is_proven(&self, events: &[RunEvent]) -> bool {
+        quiet(events, (self.from, self.to), |other| other == self.node) >= PATIENCE
+    }
+}
+
+/// The first replica of an examination is the leader's, and a write was acknowledged after it.
+fn stays<'a>(replicas: &[Replica<'a>]) -> Vec<Stay<'a>> {
+    let mut behind = Vec::from_iter(replicas.iter().filter(|replica| replica.applied < replicas[0].applied));
+    behind.order_by_key(|replica| (replica.node, replica.applied));
+
+    let by_index = behind.chunk_by(|one, other| (one.node, one.applied) == (other.node, other.applied));
+    let all = by_index.filter_map(|reports| {
+        let Replica { node, applied, time: from, .. } = *reports[0];
+        Some(Stay { node, applied, from, to: reports.last()?.time })
+    });
+    all.filter(|stay| stay.to - stay.from >= PATIENCE).collect()
+}
+
 fn stuck<'a>(replicas: &[Replica<'a>], events: &[RunEvent]) -> Vec<(Anomaly, Moment<'a>)> {
     let Replica { node: leader, applied: reached, .. } = replicas[0];
-    let mut behind = Vec::from_iter(replicas.iter().filter(|replica| replica.applied < reached));
-    behind.order_by_key(|replica| (replica.node, replica.applied));
-    let stays = behind.chunk_by(|one, other| (one.node, one.applied) == (other.node, other.applied));
-    let long = stays.filter_map(|stay| {
-        let (Replica { node, applied, time: from, .. }, to) = (*stay[0], stay.last()?.time);
+    let ahead = format!("although the leader {leader} had applied {reached} before");
+
+    let proven = stays(replicas).into_iter().filter(|stay| stay.is_proven(events));
+    let explained = proven.map(|Stay { node, applied, from, to }| {
         let stayed = format!("it stayed at index {applied} of the log for {}", duration(to - from));
-        let ahead = format!("although the leader {leader} had applied {reached} before");
         let text = format!("Node {node} does not catch up: {stayed}, without load or faults, {ahead}.");
-        let moment = Moment { time: from, node, what: "the first report without progress" };
-        (quiet(events, (from, to), |other| other == node) >= PATIENCE)
-            .then(|| (anomaly("replica-stuck", text), moment))
+        (
+            anomaly("replica-stuck", text),
+            Moment { time: from, node, what: "the first report without progress" },
+        )
     });
-    long.collect()
+    explained.collect()
 }
 
 pub(crate) fn anomaly(kind: &str, explanation: String) -> Anomaly {
@@ -371,6 +400,9 @@ mod tests {
         ] {
             assert_eq!(found(&[vec![leader()], events].concat()), [""; 0], "{reason}");
         }
+        let disturbed = [leader(), replica_at(51, 2, 9000, "a"), behind(51), stall(60), behind(81)];
+        assert_eq!(divergence(&disturbed).unwrap().result.outcome, CheckOutcome::Unknown);
+
         let slow = [leader(), behind(51), stall(60), behind(82)];
         assert_eq!(found(&slow).len(), 1, "30 s have passed without the stall");
     }

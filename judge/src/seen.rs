@@ -43,6 +43,8 @@ pub enum Sign {
     /// A running node kept answering with errors.
     Refusal,
     MissingMember,
+    /// A worker has not connected again after the last heal. It may connect only when it has work.
+    UnconnectedWorker,
     /// A request to add a member again was not answered.
     UnansweredChange,
     /// A replica is stuck, or differs from the others.
@@ -67,6 +69,7 @@ impl Sign {
         match self {
             Self::HiddenExit => Standing::Doubt(Doubt::HiddenExit),
             Self::ChangedSample => Standing::Doubt(Doubt::Changed),
+            Self::UnconnectedWorker => Standing::Doubt(Doubt::Unconnected),
             Self::Panic => Standing::Doubt(Doubt::Panic),
             Self::Exit
             | Self::FailedRestart

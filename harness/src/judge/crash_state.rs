@@ -85,7 +85,7 @@ pub(crate) struct Circumstances {
 impl Circumstances {
     pub(crate) fn standing(self, proof: Proof, retry: Retry) -> Standing {
         let recorded = [
-            (Fact::PidTaken, self.was_pid_taken),
+            (Fact::PidTaken, self.was_pid_taken && matches!(proof, Proof::Exit { .. })),
             (Fact::AllowedTornWrite, self.allows_refusal && matches!(proof, Proof::Refusal { .. })),
             (Fact::BareMajority, self.is_bare_majority),
             (Fact::FirstStart, self.is_first_start && self.counts_first_start.is_none()),

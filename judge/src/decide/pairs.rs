@@ -45,6 +45,21 @@ fn failure_is_reported_beside_each_known_one_earlier_and_later() {
 }
 
 #[test]
+fn script_that_passes_a_signal_on_hides_no_earlier_crash_of_a_child() {
+    let exit = event(
+        LATE + 10,
+        "exited",
+        json!({"node": "n2", "pid": 7, "status": "exit status 139", "licensed": false}),
+    );
+    let run = Run::new().failing(Sign::ChildCrash, EARLY, "index").failing(Sign::ChildCrash, LATE, "journal");
+
+    let mut names =
+        Vec::from_iter(counted(&run.with([exit]).decision()).into_iter().map(|(one, _)| one.name));
+    names.sort();
+    assert_eq!(names, ["exit status 139", "fatal: the child has lost its index"]);
+}
+
+#[test]
 fn each_failure_alone_decides_the_outcome_and_is_the_first_entry() {
     for sign in Sign::VARIANTS {
         let decision = Run::new().failing(*sign, EARLY, "index").decision();

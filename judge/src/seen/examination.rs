@@ -12,6 +12,7 @@ pub(crate) fn all(evidence: &Evidence<'_>) -> Vec<Seen> {
     let mut all = unserved(evidence);
     all.extend(evidence.caveats.iter().filter_map(stays_out));
     all.extend(evidence.caveats.iter().filter_map(errors_after_fault));
+    all.extend(evidence.caveats.iter().filter_map(unconnected_worker));
     all.extend(evidence.caveats.iter().filter_map(|caveat| not_served(caveat, evidence)));
 
     let of_nodes = run_health::of_nodes(evidence.events).into_iter().map(|(check, anomaly, moment)| {
@@ -48,6 +49,12 @@ fn errors_after_fault(caveat: &Caveat) -> Option<Seen> {
 
     let seen = Seen::new(Sign::Refusal, RECOVERY, Symptom::of_kind(kind), text).with([Fact::ToleratedFault]);
     Some(seen.on(node).during(Span::at(*time)))
+}
+
+fn unconnected_worker(caveat: &Caveat) -> Option<Seen> {
+    let Caveat::UnconnectedWorker { detail } = caveat else { return None };
+    let text = format!("{detail} If it only connects later, use a longer --recovery-limit.");
+    Some(Seen::new(Sign::UnconnectedWorker, RECOVERY, Symptom::of_kind("unconnected-worker"), text))
 }
 
 /// A function that kept failing, or an outage that has lasted until nodes with errors were restarted.

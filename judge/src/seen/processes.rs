@@ -38,9 +38,9 @@ type LastWords<'a> = FxHashMap<(&'a NodeId, Nanos), Words<'a>>;
 
 /// The exit of a process that is a violation.
 struct Crash<'a> {
-    time: Nanos,
-    status: &'a str,
     words: Option<&'a str>,
+    /// The line in which a launch script has reported the death of its server, before it passed the signal on.
+    report: Option<&'a str>,
 }
 
 pub(crate) fn all(evidence: &Evidence<'_>, timeline: &Timeline) -> Vec<Seen> {
@@ -64,7 +64,9 @@ pub(crate) fn all(evidence: &Evidence<'_>, timeline: &Timeline) -> Vec<Seen> {
         let seen = crash(node, *time, status, words);
         if excuses::standing(&seen, timeline) == Standing::Violation {
             let words = words.map(|words| words.text);
-            crashes.insert(starts.process(node, *time), Crash { time: *time, status, words });
+            let process = starts.process(node, *time);
+            crashes
+                .insert(process, Crash { words, report: report_of_script(process, *time, status, &lines) });
             names.insert((node, seen.symptom.name.clone()));
         }
         all.push(seen);
@@ -86,13 +88,15 @@ pub(crate) fn all(evidence: &Evidence<'_>, timeline: &Timeline) -> Vec<Seen> {
     );
     all.extend((0..events.len()).filter_map(|at| failed_restart(&events[..=at], &last_words)));
 
+    let unlisted =
+        Vec::from_iter(evidence.caveats.iter().filter_map(|caveat| unlisted_lines(caveat, &lines)));
     for line in lines {
         let is_named = names.contains(&(line.process.0, line.seen.symptom.name.clone()));
         if !is_named && !crashes.get(&line.process).is_some_and(|crash| crash.has(&line)) {
             all.push(line.seen);
         }
     }
-    all.extend(evidence.caveats.iter().filter_map(unlisted_lines));
+    all.extend(unlisted);
     all
 }
 
@@ -124,15 +128,26 @@ fn late_panics<'a>(entries: &'a [RunEntry], lines: &[Line<'a>], starts: &Starts<
     panics.collect()
 }
 
-impl Crash<'_> {
-    /// Whether a line of its process is part of it: of its last words, or the report of a launch script that exits with its server.
-    fn has(&self, line: &Line<'_>) -> bool {
-        let is_of_child = matches!(line.seen.sign, Sign::ChildCrash | Sign::ChildAbort);
-        let passes_signal_on = exit_status::code(self.status).and_then(exit_status::signal_behind).is_some();
-        let is_in_words = |words: &str| line.text.lines().all(|part| words.lines().any(|own| own == part));
+/// Only the last dead child can be the server. An earlier one is a failure of its own.
+fn report_of_script<'a>(
+    process: Process<'_>,
+    time: Nanos,
+    status: &str,
+    lines: &[Line<'a>],
+) -> Option<&'a str> {
+    exit_status::code(status).and_then(exit_status::signal_behind)?;
 
-        self.words.is_some_and(is_in_words)
-            || is_of_child && passes_signal_on && self.time <= line.time + SCRIPT_TIME
+    let of_children =
+        lines.iter().filter(|line| matches!(line.seen.sign, Sign::ChildCrash | Sign::ChildAbort));
+    let last = of_children.filter(|line| line.process == process).max_by_key(|line| line.time)?;
+    (time <= last.time + SCRIPT_TIME).then_some(last.text)
+}
+
+impl Crash<'_> {
+    /// Whether a line of its process is part of it.
+    fn has(&self, line: &Line<'_>) -> bool {
+        let is_in_words = |words: &str| line.text.lines().all(|part| words.lines().any(|own| own == part));
+        self.words.is_some_and(is_in_words) || self.report == Some(line.text)
     }
 }
 
@@ -182,10 +197,15 @@ fn failed_restart(events: &[RunEvent], last_words: &LastWords<'_>) -> Option<See
     Some(seen.on(node).during(Span::at(*time)))
 }
 
-fn unlisted_lines(caveat: &Caveat) -> Option<Seen> {
+/// They may have begun with the first listed line of their node, so no later fact excuses them.
+fn unlisted_lines(caveat: &Caveat, lines: &[Line<'_>]) -> Option<Seen> {
     let Caveat::UnlistedLines { node, file } = caveat else { return None };
     let text = format!("Node {node} logged more different failures than a run lists; see {file}.");
-    Some(Seen::new(Sign::ForbiddenLine, FORBIDDEN_LOG, Symptom::unlisted(), text))
+    let first = lines.iter().filter(|line| line.process.0 == node).map(|line| line.time).min();
+    Some(Seen {
+        span: first.map(Span::at),
+        ..Seen::new(Sign::ForbiddenLine, FORBIDDEN_LOG, Symptom::unlisted(), text)
+    })
 }
 
 /// The times at which each node was started.

@@ -22,6 +22,7 @@ const MOST_LEVEL_LIMITS: u32 = 12;
 /// How many leaders in turn may name the index to reach.
 const LEADERS: usize = 2;
 const LEADING: &str = "the index of the leader";
+const LEADER_CHANGED: &str = "its leader kept changing";
 
 /// What the members of a role have answered at one time.
 #[derive(Default)]
@@ -121,11 +122,13 @@ impl<S: ExaminedSystem> Examination<'_, S> {
             // A leader that has never confirmed its index would cost each examination the whole limit.
             let leading =
                 if self.moment == Moment::Last { self.leading(role, LEVEL_LIMIT).await.ok() } else { None }?;
-            self.all_reach(role, &leading).await;
+            if !self.all_reach(role, &leading).await {
+                self.note_not_caught_up(&leading.node, LEADER_CHANGED).await;
+            }
             return Some(leading);
         };
 
-        let mut reason = "its leader kept changing";
+        let mut reason = LEADER_CHANGED;
         for _ in 0..LEADERS {
             match self.leading(role, self.time_to_recover()).await {
                 Ok(leading) if self.all_reach(role, &leading).await => return Some(leading),
@@ -147,12 +150,15 @@ impl<S: ExaminedSystem> Examination<'_, S> {
         let excuses =
             join_all(role.nodes.iter().map(|node| self.excuse(node, Question::CaughtUp.anomaly()))).await;
         if !excuses.contains(&true) {
-            let detail = format!(
-                "It is unknown whether the replicas of {first_leader} caught up after the faults: {reason}."
-            );
-            self.system.record(Observation::Caveat(Caveat::Untested { detail })).await;
+            self.note_not_caught_up(first_leader, reason).await;
         }
         None
+    }
+
+    async fn note_not_caught_up(&self, leader: &NodeId, reason: &str) {
+        let detail =
+            format!("It is unknown whether the replicas of {leader} caught up after the faults: {reason}.");
+        self.system.record(Observation::Caveat(Caveat::Untested { detail })).await;
     }
 
     /// Returns `false` if the index was that of an earlier leader, and so nothing is decided.

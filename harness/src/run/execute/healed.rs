@@ -45,7 +45,6 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// A worker may connect only when it has work, so only a check can accuse it.
     async fn wait_for_workers(&self) -> Result<(), CutOff> {
         if self.cluster.unconnected_worker().is_none() || self.stop.is_early() {
             return Ok(());
