@@ -271,11 +271,21 @@ fn loss_after_an_orderly_stop_is_not_attributed_to_a_crash() {
 #[test]
 fn failure_of_the_orderly_restart_is_not_replaced_by_one_after_a_crash() {
     let Some(journal) = Journal::new("", &[]) else { return };
-    journal.build("server", r#"[ ! -s "$2/journal" ] || { echo cannot load the journal; exit 7; }"#, "");
+    let refusal = r#"! grep -qs 'k[0-9]=' "$2/journal" || { echo cannot load the journal; exit 7; }"#;
+    journal.build("server", refusal, "");
 
     let finding = journal.sweep(1, FEW_STATES).findings.remove(0);
     assert_eq!((finding.stop, finding.cut), (Some(Stop::Orderly), None));
     assert!(finding.states > 1, "no crash state has failed like it");
+}
+
+#[test]
+fn violation_is_no_doubt_besides_when_the_data_before_the_load_fails_like_it() {
+    let Some(journal) = Journal::new("", &[]) else { return };
+    journal.build("server", r#"[ ! -s "$2/journal" ] || { echo cannot load the journal; exit 7; }"#, "");
+
+    let standings = Vec::from_iter(journal.sweep(1, FEW_STATES).findings.iter().map(|one| one.standing));
+    assert_eq!(standings, [Standing::Violation]);
 }
 
 #[test]

@@ -119,7 +119,9 @@ impl Job<'_> {
                 known.is_repeated_by(failure)
                     && known.key(circumstances).standing.rank() <= key.standing.rank()
             });
-            if is_repetition || key.standing == Standing::Excused(Excuse::PidTaken) || tally.lock().has(&key)
+            if is_repetition
+                || key.standing == Standing::Excused(Excuse::PidTaken)
+                || tally.lock().covers(&key)
             {
                 continue;
             }
