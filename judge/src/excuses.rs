@@ -120,6 +120,10 @@ pub const TABLE: &[Row] = &[
     row(Fact::NeverBegan, OF_NODES, Covers::AnyNode, Excused(Excuse::NotStarted),
         "all nodes of a cluster that did not start"),
 
+    // The consequence of a failure that is reported itself.
+    row(Fact::CrashedQuorum, &[Outage], Covers::AnyNode, Excused(Excuse::Crash),
+        "the system, while crashes leave the role of the clients, or one that it needs, without a quorum"),
+
     // What keeps a failure from being proven.
     row(Fact::ChosenData, &[Outage, PartialOutage], Covers::AnyNode, Excused(Excuse::ChosenData),
         "a run that was unsteady before its first fault, with data that an exploration chose"),

@@ -46,6 +46,8 @@ pub enum Excuse {
     Allowed,
     #[strum(to_string = "shakedown or the test machine failed")]
     Machine,
+    #[strum(to_string = "crashes had left too few nodes to serve")]
+    Crash,
     #[strum(to_string = "the test had not begun")]
     NotStarted,
     #[strum(to_string = "the exploration chose more data than the system serves")]

@@ -2,12 +2,14 @@
 //!
 //! This file only lists them. [`crate::excuses`] says which fact matters for which failure.
 
+mod crashed;
 mod not_started;
 
 use checker::events::fault_events;
 use history::{Caveat, FaultPhase, Nanos, NodeId, RunEntry, RunEvent};
 use rustc_hash::FxHashMap;
 
+pub use self::crashed::without_quorum;
 use crate::run_health::{first_acknowledged, never_began, show};
 use crate::{Evidence, Nodes, Span};
 
@@ -30,6 +32,8 @@ pub enum Fact {
     BeforeFirstWrite,
     /// The cluster failed before the test began.
     NeverBegan,
+    /// Crashes have left a role that the clients need without its quorum.
+    CrashedQuorum,
     /// A fault or a stall of the test machine may have made a worker late.
     Delay,
     /// A wait ended while other processes held the CPUs.
@@ -126,13 +130,18 @@ pub struct Timeline(Vec<Circumstance>);
 impl Timeline {
     /// `others` are those that need the plan of the run.
     pub fn of(evidence: &Evidence<'_>, others: impl IntoIterator<Item = Circumstance>) -> Self {
-        let Evidence { events, entries, caveats, .. } = *evidence;
+        let Evidence { roles, events, entries, caveats, .. } = *evidence;
 
         let mut all = Vec::from_iter(shortage(entries));
         all.extend(caveats.iter().filter_map(of_caveat));
         all.extend(not_started::find(evidence));
         all.extend(start(events));
         all.extend(delays(events));
+        all.extend(
+            without_quorum(roles, events)
+                .into_iter()
+                .map(|span| Circumstance::new(Fact::CrashedQuorum, span)),
+        );
         all.extend(others);
         Self(all)
     }

@@ -284,7 +284,7 @@ impl Judge {
     fn of_load<'a>(&'a self, load: &WholeRun, run: &Run<'_>, findings: &[Finding]) -> OfLoad<'a> {
         let Run { history, events, .. } = *run;
         let record = &load.record;
-        let facts = Facts { record, workload: &*self.workload, run, findings };
+        let facts = Facts { record, roles: &self.roles, workload: &*self.workload, run, findings };
 
         let (assessment, mut notes) = facts.assess(&load.requirements);
         if let Some(own) = &record.commands {

@@ -4,7 +4,7 @@ pub(super) mod executions;
 mod last_command;
 
 use checker::{Claim, Finding, Requirements};
-use history::{Caveat, FaultPhase, Note, Operations, Outcome, RunEvent, RunPhase, Topic};
+use history::{Caveat, FaultPhase, Note, Operations, Outcome, Roles, RunEvent, RunPhase, Topic};
 use internal::lists::Order;
 use judge::requirement::{Requirement, Step, StepEnd};
 use judge::requirements::{shown_if, unless_any};
@@ -20,6 +20,7 @@ use crate::store::Record;
 /// Everything that a run has recorded, and the results of its checks.
 pub(super) struct Facts<'a> {
     pub(super) record: &'a Record,
+    pub(super) roles: &'a Roles,
     pub(super) workload: &'a dyn Workload,
     pub(super) run: &'a Run<'a>,
     pub(super) findings: &'a [Finding],
@@ -171,7 +172,9 @@ impl Facts<'_> {
     /// Whether the system did not serve after its faults, and had not done so steadily before them either.
     fn was_overloaded(&self) -> bool {
         let Run { history, events, .. } = *self.run;
-        let has_failed = events.iter().any(|event| matches!(event, RunEvent::NotRecovered { .. }))
+        let crashed = judge::timeline::without_quorum(self.roles, events);
+        let is_unexplained = |event: &RunEvent| matches!(event, RunEvent::NotRecovered { time, .. } if !crashed.iter().any(|span| span.contains(*time)));
+        let has_failed = events.iter().any(is_unexplained)
             || self.record.caveats.iter().any(|caveat| matches!(caveat, Caveat::NotServed { .. }));
         let Some(warm_up) = self.ends(Step::WarmUp).next().filter(|_| has_failed) else { return false };
 

@@ -103,6 +103,23 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
                 || failing(sign).with([event(9000, "infrastructure", json!({"detail": "No answer."}))]);
             vec![broken().without(&["first-acknowledged"]), broken()]
         }
+        Fact::CrashedQuorum => {
+            let crashed = |nodes: &[&str], millis| {
+                let exit = |node: &&str| {
+                    let mut exit = exit(millis);
+                    exit["node"] = (*node).into();
+                    exit
+                };
+                failing(sign).with(nodes.iter().map(exit))
+            };
+            let start = event(AT - 1, "started", json!({"node": "n3", "pid": 8, "generation": 1}));
+            vec![
+                crashed(&["n2", "n3"], AT),
+                crashed(&["n2", "n3"], AT + 1),
+                crashed(&["n2"], AT),
+                crashed(&["n2", "n3"], AT - 2).with([start]),
+            ]
+        }
         Fact::Delay => {
             let after = |kind: &str, node: &str, millis| {
                 let phase = |millis, phase| {
