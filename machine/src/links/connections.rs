@@ -47,6 +47,8 @@ pub struct LinkService {
     pub longest_gap: Option<(Duration, Instant)>,
     /// The number of broken connections that the source still holds.
     pub stale: usize,
+    /// How many established connections broke with the last of them, without an answer in between. A pool may hold each.
+    pub severed: usize,
 }
 
 impl LinkService {
@@ -64,6 +66,7 @@ impl LinkService {
             waiting: self.waiting.max(other.waiting),
             longest_gap: self.longest_gap.max(other.longest_gap),
             stale: self.stale + other.stale,
+            severed: self.severed + other.severed,
         }
     }
 
@@ -136,6 +139,8 @@ pub(super) struct Connections {
     open: HashMap<u64, Connection>,
     service: LinkService,
     round_trips: VecDeque<RoundTrip>,
+    /// When an established connection last broke.
+    last_severed: Option<Instant>,
     /// How many waiting connections were considered for silence.
     considered: usize,
 }
@@ -216,6 +221,11 @@ impl Connections {
         connection.may_be_complete = !is_forced && connection.has_just_had_its_only_response(now);
         if connection.may_be_complete {
             return;
+        }
+
+        if connection.is_accepted {
+            let is_first = self.last_severed.replace(now) < self.service.answer;
+            self.service.severed = if is_first { 1 } else { self.service.severed + 1 };
         }
 
         self.service.broken = Some(now);

@@ -165,9 +165,13 @@ impl Execution<'_> {
     }
 }
 
-/// For each command, the links that have answered in all of its executions that passed.
 #[derive(Default)]
-pub(super) struct NeededLinks(Mutex<BTreeMap<String, BTreeSet<RolePair>>>);
+pub(super) struct NeededLinks {
+    /// For each command, the links that have answered in all of its executions that passed.
+    of_commands: Mutex<BTreeMap<String, BTreeSet<RolePair>>>,
+    /// For each name of links, the starts of the executions that their stale pool has explained since the last fault.
+    explained: Mutex<BTreeMap<String, BTreeSet<Instant>>>,
+}
 
 impl NeededLinks {
     pub(super) fn learn(&self, passed: &Execution<'_>) {
@@ -175,7 +179,7 @@ impl NeededLinks {
         let answered = links.filter(|link| passed.is_during(link.service.answer));
         let answered = BTreeSet::from_iter(answered.map(|link| link.roles));
 
-        let mut all = self.0.lock();
+        let mut all = self.of_commands.lock();
         let needed = all.entry(passed.command.to_owned()).or_insert_with(|| answered.clone());
         needed.retain(|link| answered.contains(link));
     }
@@ -187,12 +191,12 @@ impl NeededLinks {
             return false;
         };
         let pair = (Some(source), destination);
-        self.0.lock().values().any(|needed| needed.contains(&pair))
+        self.of_commands.lock().values().any(|needed| needed.contains(&pair))
     }
 
     /// A clause on a link that had a refused, broken or unanswered connection, and answered nothing more for the execution.
     pub(super) fn broken(&self, failed: &Execution<'_>) -> Option<String> {
-        let needed = self.0.lock().get(failed.command).cloned().unwrap_or_default();
+        let needed = self.of_commands.lock().get(failed.command).cloned().unwrap_or_default();
 
         failed.used().into_iter().find_map(|used| {
             let Used { roles, name, service, .. } = &used;
@@ -200,12 +204,12 @@ impl NeededLinks {
             let is_needed = needed.contains(roles);
 
             // A pool finds out without any packet that its connection was reset. A new process has no pool.
-            let has_stale_pool = is_needed
+            let may_have_stale_pool = is_needed
                 && roles.0.is_some()
                 && service.broken >= Some(failed.last_fault)
                 && failed.has_gone_without(&used);
 
-            if is_last(service.broken) || has_stale_pool {
+            if is_last(service.broken) || may_have_stale_pool && self.takes_stale_connection(&used, failed) {
                 return Some(format!("a connection from {name} was refused or broken"));
             }
             (is_needed && is_last(service.unanswered))
@@ -213,9 +217,21 @@ impl NeededLinks {
         })
     }
 
+    /// Each broken connection explains one execution. A node that fails more of them without asking has another reason.
+    fn takes_stale_connection(&self, used: &Used, failed: &Execution<'_>) -> bool {
+        let mut all = self.explained.lock();
+        let explained = all.entry(used.name.clone()).or_default();
+        explained.retain(|start| *start >= failed.last_fault.min(failed.start));
+
+        if explained.len() < used.service.severed {
+            explained.insert(failed.start);
+        }
+        explained.contains(&failed.start)
+    }
+
     /// The same, even if the link has answered afterwards, or may have refused a connection unseen.
     pub(super) fn interruption(&self, execution: &Execution<'_>) -> Option<String> {
-        let needed = self.0.lock().get(execution.command).cloned().unwrap_or_default();
+        let needed = self.of_commands.lock().get(execution.command).cloned().unwrap_or_default();
 
         let earlier = execution.used().into_iter().find_map(|Used { roles, name, service, .. }| {
             if execution.is_during(service.broken.max(service.closed_port)) {
@@ -229,7 +245,7 @@ impl NeededLinks {
 
     /// Whether the nodes that it has called need other roles for this command, and have got no answer from any of them.
     pub(super) fn has_stopped_short(&self, failed: &Execution<'_>) -> bool {
-        let needed = self.0.lock().get(failed.command).cloned().unwrap_or_default();
+        let needed = self.of_commands.lock().get(failed.command).cloned().unwrap_or_default();
 
         let mut onward = failed.used();
         onward.retain(|used| used.roles.0.is_some() && needed.contains(&used.roles));
@@ -243,7 +259,7 @@ impl NeededLinks {
         heal: Instant,
         recently: Instant,
     ) -> Option<String> {
-        let needed = self.0.lock().get(failed.command).cloned().unwrap_or_default();
+        let needed = self.of_commands.lock().get(failed.command).cloned().unwrap_or_default();
 
         // A worker is back when any of its needed links answers.
         let mut is_absent = BTreeMap::new();
@@ -258,7 +274,7 @@ impl NeededLinks {
 
     /// A clause on a connection of a node that a fault had broken, and that a final check has met.
     pub(super) fn stale(&self, failed: &Execution<'_>) -> Option<String> {
-        let needed = BTreeSet::from_iter(self.0.lock().values().flatten().cloned());
+        let needed = BTreeSet::from_iter(self.of_commands.lock().values().flatten().cloned());
 
         let is_stale = |used: &Used| {
             let Used { roles, service, .. } = used;
@@ -314,7 +330,14 @@ mod tests {
                     seconds.map(|second| (second > 0).then(|| at(second)));
                 (
                     link.parse().unwrap(),
-                    LinkService { request, answer, broken, unanswered, ..LinkService::default() },
+                    LinkService {
+                        request,
+                        answer,
+                        broken,
+                        unanswered,
+                        severed: usize::from(broken.is_some()),
+                        ..LinkService::default()
+                    },
                 )
             };
             let services = links.iter().map(service).collect();
@@ -348,6 +371,22 @@ mod tests {
         assert!(is_interrupted(&[served, ("api1→db1", [13, 13, 12, 0])]));
         assert!(!is_interrupted(&[served, ("api1→db1", [13, 13, 9, 9])]), "the errors came before it");
         assert!(!is_interrupted(&[served, ("worker1→db1", [13, 3, 12, 0])]), "it has not called the worker");
+    }
+
+    #[test]
+    fn one_broken_connection_explains_one_execution() {
+        let links = [("clients→api1", [13, 14, 0, 0]), ("api1→db1", [2, 3, 6, 0])];
+        let explained = ask(&links, &[], |needed, first| {
+            let second = Execution {
+                start: first.untouched,
+                source: first.source.clone(),
+                services: first.services.clone(),
+                round_trips: BTreeMap::new(),
+                ..*first
+            };
+            [first, &second, first].map(|execution| needed.broken(execution).is_some())
+        });
+        assert_eq!(explained, [true, false, true]);
     }
 
     #[test]
