@@ -142,7 +142,7 @@ impl Symptom {
 
 /// Whether anomalies of this kind can have a [`Symptom::name`].
 pub fn can_have_name(kind: &str) -> bool {
-    matches!(kind, "crash" | "restart-failed" | "forbidden-log" | "panic")
+    matches!(kind, "crash" | "restart-failed" | "forbidden-log" | "panic" | "not-recovered")
         || covers(crate::commands::FAILED, kind)
 }
 

@@ -128,6 +128,15 @@ mod tests {
     use super::*;
     use crate::text::printable;
 
+    #[test]
+    fn entry_of_an_outage_covers_no_function_that_keeps_failing() {
+        let outage = Symptom::of_kind("not-recovered");
+        let function = Symptom { name: "delete: no tombstone".to_owned(), ..outage.clone() };
+
+        let entry = entry_for(&outage, "kv", &PlanHeader::default());
+        assert_eq!([outage, function].map(|symptom| entry.covers(&symptom)), [true, false]);
+    }
+
     proptest! {
         #[test]
         fn any_text_on_a_page_is_read_back_by_toml(characters: Vec<char>) {
