@@ -134,6 +134,26 @@ fn followers_may_refuse_final_reads_although_no_client_used_them() {
 }
 
 #[test]
+fn compare_and_set_that_only_mismatches_after_a_restart_has_not_recovered() {
+    let dir = Folder::new();
+    dir.write("registers.py", include_str!("registers.py"));
+    dir.write(
+        "registers.toml",
+        "name = 'registers'
+         command = ['python3', '-S', 'registers.py', '{ip}', '{data}', 'no-commit']
+         port = 8001
+         nodes = 1
+         [client.http]
+         read = { send = 'GET /{key}', absent = 404 }
+         write = { send = 'GET /{key}/{value}' }
+         cas = { send = 'GET /{key}/{expected}/{new}', mismatch = 409 }",
+    );
+
+    let run = "run registers.toml --workload register --faults kill --time-limit 2s --rate 60 --recovery-limit 3s --seed 1";
+    assert_has(&dir.run(1, run), &["`cas` kept failing", "cannot commit"]);
+}
+
+#[test]
 fn replicas_that_serve_reads_may_refuse_to_drain_a_queue() {
     if !has_server("redis-server", "redis-server") {
         return;

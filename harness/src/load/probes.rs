@@ -17,7 +17,7 @@ use workloads::template::Observed;
 use workloads::{Client, Completion, Invocation, Request, Template};
 
 use super::answers::Failure;
-use super::served::{ServedFunction, ServedFunctions, Usual};
+use super::served::{Example, ServedFunction, ServedFunctions, Usual};
 use super::{Load, Session};
 use crate::cluster::PROMPT_ERROR;
 
@@ -114,7 +114,7 @@ impl<'a> Prober<'a> {
             idle_clients: Mutex::default(),
             session: tokio::sync::Mutex::default(),
         };
-        prober.first_key = prober.numbers(NEW_KEYS);
+        prober.first_key = prober.numbers(2 * NEW_KEYS);
         prober
     }
 
@@ -226,9 +226,23 @@ impl<'a> Prober<'a> {
         }
 
         let invocation = invocation.with_values(|| self.numbers(1).cast_signed());
+        if is_new {
+            self.prepare(&invocation, node).await;
+        }
+
         let is_recorded = !is_new && !function.is_read && !self.is_after_final_reads;
         let (completion, took) = self.perform(&invocation, node, is_recorded).await;
         self.result(function, &invocation, &completion, took)
+    }
+
+    /// Writes the value that a compare-and-set on a new key expects. A mismatch would not show that the system can still commit one.
+    async fn prepare(&self, invocation: &Invocation, node: &NodeId) {
+        let Invocation::Request(Request::Cas { key, expected, .. }) = invocation else { return };
+        let is_write = |one: &&Example| matches!(one.invocation, Invocation::Request(Request::Write { .. }));
+
+        if self.functions.all.iter().any(|function| function.examples().iter().any(is_write)) {
+            self.perform(&Request::Write { key: key.clone(), value: *expected }.into(), node, false).await;
+        }
     }
 
     async fn attempt_own(
@@ -289,7 +303,13 @@ impl<'a> Prober<'a> {
 
     fn on_new_key(&self, function: &ServedFunction, number: u64) -> Option<Invocation> {
         let fits = |new: &Invocation| new.first_key().is_some_and(|key| key.len() <= self.load.key_room);
-        function.examples().iter().find_map(|example| example.invocation.on_key(number)).filter(fits)
+
+        // The probes of other functions would replace the value that a compare-and-set expects.
+        let moved = |example: &&Example| match example.invocation {
+            Invocation::Request(Request::Cas { .. }) => example.invocation.on_key(number + NEW_KEYS),
+            _ => example.invocation.on_key(number),
+        };
+        function.examples().iter().find_map(moved).filter(fits)
     }
 
     fn key_of_template(&self, i: u64) -> Option<String> {

@@ -13,6 +13,8 @@ use super::answers::wording;
 /// A node serves a function steadily if it succeeds once in so many attempts. The others may conflict, or belong to other shards.
 const ATTEMPTS_PER_SUCCESS: u64 = 10;
 const MOST_USUAL_ERRORS: usize = 100;
+/// How many answers before the first fault are kept. The later half of them shows which errors last.
+const LAST_ANSWERS: usize = 200;
 /// How many keys are remembered: the first ones, the latest ones, and others whose last operation has failed.
 const FIRST_KEYS: usize = 12;
 const LATEST_KEYS: usize = 64;
@@ -34,6 +36,8 @@ pub(super) struct ServedFunction {
     /// What each node did before the first fault.
     nodes: BTreeMap<NodeId, Tally>,
     usual_errors: BTreeMap<String, Usual>,
+    /// The errors, or `None`, of the nodes that had served it.
+    last_answers: VecDeque<Option<String>>,
     first: Vec<Example>,
     latest: VecDeque<Example>,
     failing: VecDeque<Example>,
@@ -62,7 +66,9 @@ pub(crate) enum Usual {
     No,
     /// Only from nodes that had not served it.
     OfFollower,
-    /// From a node that had served it, so the error depends on the key or the moment.
+    /// From a node that had served it, but seldom or only for a while.
+    Passing,
+    /// From such a node, and often until the first fault. The error may depend on the key.
     OfServer,
 }
 
@@ -110,17 +116,25 @@ impl ServedFunctions {
 impl ServedFunction {
     fn count(&mut self, ended: &Ended<'_>) {
         let tally = self.nodes.entry(ended.node.clone()).or_default();
-        tally.attempts += 1;
+        let error = ended.error.map(wording);
 
-        let Some(error) = ended.error else {
+        tally.attempts += 1;
+        if error.is_none() {
             tally.successes += 1;
             tally.served = Some((tally.served.map_or(ended.time, |(first, _)| first), ended.time));
-            return;
-        };
-        if self.usual_errors.len() < MOST_USUAL_ERRORS {
-            let usual = if tally.successes > 0 { Usual::OfServer } else { Usual::OfFollower };
-            let known = self.usual_errors.entry(wording(error)).or_default();
-            *known = usual.max(*known);
+        }
+
+        let has_served = tally.successes > 0;
+        if has_served {
+            self.last_answers.push_back(error.clone());
+        }
+        if self.last_answers.len() > LAST_ANSWERS {
+            self.last_answers.pop_front();
+        }
+
+        if let Some(error) = error.filter(|_| self.usual_errors.len() < MOST_USUAL_ERRORS) {
+            let known = self.usual_errors.entry(error).or_default();
+            *known = (*known).max(if has_served { Usual::Passing } else { Usual::OfFollower });
         }
     }
 
@@ -164,7 +178,15 @@ impl ServedFunction {
     }
 
     pub(super) fn usual(&self, error: &str) -> Usual {
-        self.usual_errors.get(&wording(error)).copied().unwrap_or_default()
+        let error = wording(error);
+        let later_half = self.last_answers.range(self.last_answers.len() / 2..);
+        let answers = later_half.len() as u64;
+        let refusals = later_half.filter(|answer| answer.as_ref() == Some(&error)).count() as u64;
+
+        if refusals > 0 && refusals * ATTEMPTS_PER_SUCCESS >= answers {
+            return Usual::OfServer;
+        }
+        self.usual_errors.get(&error).copied().unwrap_or_default()
     }
 
     /// One for each key: first those that have failed since, then the oldest and the newest in turn.
@@ -225,6 +247,17 @@ mod tests {
         };
         assert_eq!(usual(true), [Usual::OfFollower, Usual::OfServer, Usual::No]);
         assert_eq!(usual(false), [Usual::No; 3]);
+    }
+
+    #[test]
+    fn burst_of_errors_and_a_rare_one_are_passing() {
+        let served = vec![(1, 0, None); 40];
+        let burst = vec![(1, 0, Some("503: busy")); 20];
+        let usual = |writes: &[&[_]]| after(&writes.concat(), true).usual("503: busy");
+
+        assert_eq!(usual(&[&served[..1], &burst, &served]), Usual::Passing);
+        assert_eq!(usual(&[&served, &burst[..1]]), Usual::Passing);
+        assert_eq!(usual(&[&served, &burst[..5]]), Usual::OfServer);
     }
 
     #[test]

@@ -42,7 +42,7 @@ pub(super) struct Probed {
     served: Vec<Probe>,
     unsent: Vec<Probe>,
     failed: Vec<Pending>,
-    /// Those that stayed refused, but perhaps with a result of a user's function.
+    /// Those that stayed refused, but perhaps with a result: that of a user's function, or that of a key which does not exist.
     declined: Vec<Pending>,
     /// Why these two were not repeated.
     pub(super) expired: Option<Expired>,
@@ -188,8 +188,15 @@ impl<S: ExaminedSystem> Examination<'_, S> {
             if let Err(expired) = wait.again().await
                 && probed.failed.iter().all(is_tried)
             {
-                let may_be_result =
-                    |pending: &mut Pending| pending.decisive().iter().any(|one| one.may_be_result);
+                let may_be_result = |pending: &mut Pending| {
+                    let refusals = pending.decisive();
+                    let is_served = probed.served.iter().any(|probe| probe.kind == pending.probe.kind);
+
+                    // An absent key can have an error of its own, which the load has seen only at its start.
+                    let is_of_new_key = matches!(pending.probe.key, ProbedKey::New(_))
+                        && refusals.iter().all(|one| one.usual >= Usual::Passing);
+                    is_served && is_of_new_key || refusals.iter().any(|one| one.may_be_result)
+                };
                 probed.declined = probed.failed.extract_if(.., may_be_result).collect();
                 probed.expired = Some(expired);
                 return probed;

@@ -84,8 +84,9 @@ impl Examiner {
         }
 
         let kinds = self.take_kinds();
-        let is_violation =
-            |kind: &String| kind != "untested" && kind != "starved" && !kind.starts_with("excused");
+        let is_violation = |kind: &String| {
+            !["untested", "starved", "declined"].contains(&kind.as_str()) && !kind.starts_with("excused")
+        };
         assert_eq!(examination.found.lock().has_violation, kinds.iter().any(is_violation), "{kinds:?}");
         (kinds, began.elapsed())
     }
@@ -118,9 +119,8 @@ impl Examiner {
                 }
                 Observation::Caveat(Caveat::NotServed { function: None, .. }) => "outage".to_owned(),
                 Observation::Caveat(Caveat::NotServed { detail, .. }) => detail,
-                other @ (Observation::Caveat(_) | Observation::Asked(_) | Observation::Declined(_)) => {
-                    panic!("{other:?}")
-                }
+                Observation::Declined(_) => "declined".to_owned(),
+                other @ (Observation::Caveat(_) | Observation::Asked(_)) => panic!("{other:?}"),
                 Observation::Replicas(reports) => {
                     events.extend(reports.into_iter().map(|Report { time, node, replica }| {
                         RunEvent::Replica { time, node, applied: replica.applied, digest: replica.digest }

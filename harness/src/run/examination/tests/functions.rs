@@ -82,6 +82,12 @@ async fn error_from_before_the_faults_counts_if_no_key_is_served_or_only_followe
 }
 
 #[tokio::test(start_paused = true)]
+async fn error_that_had_passed_before_the_faults_is_a_doubt_if_it_lasts_on_new_keys() {
+    let examiner = Examiner::with_all(Node { usual: Usual::Passing, ..stuck(2..4) }).await;
+    assert_eq!(examined(examiner).await.0, ["declined"]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn keys_that_return_within_the_limit_are_never_accused() {
     for seed in 0..SEEDS {
         let rng = &mut Rng::of(seed, 0, 0);
