@@ -134,6 +134,7 @@ fn followers_may_refuse_final_reads_although_no_client_used_them() {
 }
 
 #[test]
+#[ignore = "part of `cargo xtask ci`"]
 fn compare_and_set_that_only_mismatches_after_a_restart_has_not_recovered() {
     let dir = Folder::new();
     dir.write("registers.py", include_str!("registers.py"));
@@ -149,7 +150,7 @@ fn compare_and_set_that_only_mismatches_after_a_restart_has_not_recovered() {
          cas = { send = 'GET /{key}/{expected}/{new}', mismatch = 409 }",
     );
 
-    let run = "run registers.toml --workload register --faults kill --time-limit 2s --rate 60 --recovery-limit 3s --seed 1";
+    let run = "run registers.toml --workload register --faults kill --time-limit 2s --rate 60 --seed 1";
     assert_has(&dir.run(1, run), &["`cas` kept failing", "cannot commit"]);
 }
 

@@ -53,7 +53,8 @@ fn errors_after_fault(caveat: &Caveat) -> Option<Seen> {
 
 fn unconnected_worker(caveat: &Caveat) -> Option<Seen> {
     let Caveat::UnconnectedWorker { detail } = caveat else { return None };
-    let text = format!("{detail} If it only connects later, use a longer --recovery-limit.");
+    let text =
+        format!("{detail} If it only connects later, raise `start_timeout`: a worker gets half of it.");
     Some(Seen::new(Sign::UnconnectedWorker, RECOVERY, Symptom::of_kind("unconnected-worker"), text))
 }
 
