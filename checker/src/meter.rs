@@ -150,7 +150,7 @@ impl Meter {
         let limit = self.memory_limit_bytes;
         let together =
             |held: u64| Some((held - self.mine_bytes).saturating_add(bytes)).filter(|all| *all <= limit);
-        let before = self.held.bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, together);
+        let before = self.held.bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, together);
         let before = before.map_err(|_| Limit::Memory)?;
         let all_bytes = before - self.mine_bytes + bytes;
         self.held.peak_bytes.fetch_max(all_bytes, Ordering::Relaxed);

@@ -4,7 +4,6 @@
 //! can be removed or the limit is reached. Faults are removed by delta debugging. Violations may appear by chance, so the
 //! caller decides how many attempts each probe takes.
 
-use std::convert::Infallible;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -107,7 +106,7 @@ impl<T: FnMut(&Plan) -> Probe> Search<T> {
         self.accepts(without_faults(&self.plan, 0..self.plan.schedule.len()));
         let faults = |plan: &Plan| plan.schedule.len();
         reduce(self.plan.clone(), faults, |plan, range| {
-            Ok::<_, Infallible>(self.accepts(without_faults(plan, range)).then(|| self.plan.clone()))
+            Ok::<_, !>(self.accepts(without_faults(plan, range)).then(|| self.plan.clone()))
         });
     }
 

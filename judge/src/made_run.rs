@@ -213,14 +213,14 @@ impl Run {
     }
 
     pub(crate) fn decision(self) -> Decision {
-        self.as_case(decide)
+        self.with_case(decide)
     }
 
     pub(crate) fn failures(self) -> Vec<Judged> {
-        self.as_case(|case| case.failures(&Timeline::of(&case.evidence, case.circumstances.clone())))
+        self.with_case(|case| case.failures(&Timeline::of(&case.evidence, case.circumstances.clone())))
     }
 
-    fn as_case<T>(self, judge: impl FnOnce(&Case<'_>) -> T) -> T {
+    fn with_case<T>(self, judge: impl FnOnce(&Case<'_>) -> T) -> T {
         let mut rows = Rows::default();
         for number in 0..100 {
             let time = [100 * number + 10, 100 * number + 20].map(|millis| Nanos::from_millis(millis).0);

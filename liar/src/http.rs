@@ -3,7 +3,6 @@
 //! Keys, values and elements are words and numbers, so nothing is percent-encoded. A watch returns the changes up to the time of
 //! the request, and then the stream ends.
 
-use std::convert::Infallible;
 use std::io;
 use std::sync::{Arc, Mutex};
 
@@ -33,10 +32,7 @@ pub(crate) async fn serve(listener: TcpListener, store: Arc<Mutex<FaultyStore>>)
     }
 }
 
-async fn handle(
-    request: Request<Incoming>,
-    store: Arc<Mutex<FaultyStore>>,
-) -> Result<HttpResponse, Infallible> {
+async fn handle(request: Request<Incoming>, store: Arc<Mutex<FaultyStore>>) -> Result<HttpResponse, !> {
     let (head, body) = request.into_parts();
     let Ok(body) = body.collect().await else { return Ok(response(400, "incomplete")) };
     let body = String::from_utf8_lossy(&body.to_bytes()).into_owned();

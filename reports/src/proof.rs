@@ -120,7 +120,7 @@ impl Serialize for Proof {
             index: operation.index,
             lines: self.lines(operation.index),
             is_assumed: operation.is_assumed(),
-            process: Some(operation.process).filter(|_| !operation.is_assumed()),
+            process: (!operation.is_assumed()).then_some(operation.process),
             f: &operation.f,
             key: operation.key.as_deref(),
             input: &operation.input,

@@ -147,7 +147,7 @@ mod tests {
     /// Watches until revision 9. After the last line the server closes the stream if `ends`.
     async fn watch(lines: &str, ends: bool) -> Result<Value, Exchange> {
         let (listener, client) = listen().await;
-        let server = async { Some(accept(&listener, 0, lines).await).filter(|_| !ends) };
+        let server = async { (!ends).then_some(accept(&listener, 0, lines).await) };
         tokio::join!(changes_until(9, client.watch_request("k", 0), Numbers::changes), server).0
     }
 

@@ -55,11 +55,9 @@ impl Journal {
     }
 
     fn describe(&self, keys: &[&str]) {
-        // The `python3` of a version manager is a script that takes longer than the server.
         let description = format!(
             "name = 'journal'
              command = ['./server', '{{ip}}', '{{data}}']
-             path = ['/usr/bin']
              port = 8001
              nodes = 1
              request_timeout = '10s'

@@ -10,7 +10,7 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 
 use serde_json::Value;
 
-use crate::common::{Folder, ROOT, SHAKEDOWN, ended, has, is_available};
+use crate::common::{Folder, ROOT, SHAKEDOWN, ended, has, is_available, search_path};
 
 /// An account that owns nothing.
 const ACCOUNT: u32 = 65_534;
@@ -31,10 +31,13 @@ read  = { send = "GET /{key}", absent = 404 }
 write = { send = "GET /{key}={value}", fail = [307, 503] }
 "#;
 
-static HAS_SYSTEM_PYTHON: LazyLock<bool> = LazyLock::new(|| {
-    let is_recent = "import sys; sys.exit(sys.version_info < (3, 11))";
-    let output = Command::new("/usr/bin/python3").args(["-c", is_recent]).output();
-    output.is_ok_and(|output| output.status.success())
+/// The real program behind `python3`, and whether the other account can run it. It cannot reach one in the home of root.
+static PYTHON: LazyLock<(PathBuf, bool)> = LazyLock::new(|| {
+    let mut files = std::env::split_paths(search_path()).map(|folder| folder.join("python3"));
+    let python = files.find(|file| file.is_file()).unwrap_or_default();
+
+    let status = Command::new(&python).args(["-c", ""]).uid(ACCOUNT).gid(ACCOUNT).current_dir("/").status();
+    (python, status.is_ok_and(|status| status.success()))
 });
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,10 +88,9 @@ impl Rights {
         is_available(found, &format!("`shakedown doctor` finds no {mechanism} for an ordinary user"))
     }
 
-    /// Another account cannot reach a Python in the home of root.
     fn have_python(self) -> bool {
-        let missing = "an ordinary user finds no Python 3.11 in /usr/bin (install python3)";
-        !self.is_other_account() || is_available(*HAS_SYSTEM_PYTHON, missing)
+        let missing = "an ordinary user cannot run `python3` (install it outside the home of root)";
+        !self.is_other_account() || is_available(PYTHON.1, missing)
     }
 }
 
@@ -184,12 +186,12 @@ impl Machine {
         command.arg(program).args(words(line)).current_dir(self.dir.path());
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
 
-        let mut path = path_with_system_python();
+        let mut path = search_path().display().to_string();
         if self.rights.is_other_account() {
             chown(self.dir.path(), Some(ACCOUNT), Some(ACCOUNT)).unwrap();
             command.uid(ACCOUNT).gid(ACCOUNT);
             command.env_clear().env("HOME", self.dir.path());
-            path = "/usr/bin:/bin".to_owned();
+            path = format!("{}:/usr/bin:/bin", PYTHON.0.parent().unwrap().display());
         }
         if let Some(data_home) = &self.data_home {
             command.env("XDG_DATA_HOME", data_home.path());
@@ -235,13 +237,6 @@ fn words(line: &str) -> Vec<String> {
     line.split(is_separator).filter(|word| !word.is_empty()).map(|word| word.replace('\'', "")).collect()
 }
 
-/// The `python3` of a version manager is a script that takes several times as long as the start of a server. The key `path` of
-/// a description does not avoid it, because shakedown looks for the program of `command` in its own `PATH`.
-fn path_with_system_python() -> String {
-    let path = std::env::var("PATH").unwrap();
-    if *HAS_SYSTEM_PYTHON { format!("/usr/bin:{path}") } else { path }
-}
-
 fn copy_of_shakedown() -> Folder {
     let folder = Folder::new();
     fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o755)).unwrap();
@@ -257,7 +252,7 @@ fn build_image(name: &str, file: &str) -> Vec<u8> {
 
     let mut python = Command::new("python3");
     python.args(["-B", "-c", &script]).current_dir(folder.path());
-    python.env("PATH", path_with_system_python()).env("PYTHONPATH", format!("{ROOT}/examples/images"));
+    python.env("PATH", search_path()).env("PYTHONPATH", format!("{ROOT}/examples/images"));
     ended(0, &python.output().unwrap());
     fs::read(folder.join(file)).unwrap()
 }

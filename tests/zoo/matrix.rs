@@ -243,9 +243,9 @@ matrix! {
 
 #[test]
 fn continuous_integration_has_a_whole_run_of_each_server() {
-    for server in 0..NAMES.len() {
+    for (server, name) in NAMES.iter().enumerate() {
         let modes = [usual_mode(server), second_mode(server)];
-        assert!(modes.contains(&Mode::Run) || modes.contains(&Mode::FailFast), "{}", NAMES[server]);
+        assert!(modes.contains(&Mode::Run) || modes.contains(&Mode::FailFast), "{name}");
     }
 }
 

@@ -31,6 +31,8 @@ mod unprivileged;
 use std::process::ExitCode;
 
 use clap::Parser;
+// Only its features are needed.
+use workspace_hack as _;
 
 use files::root;
 

@@ -37,7 +37,6 @@ mod steps;
 pub(crate) mod tests;
 mod transactions;
 
-use std::convert::Infallible;
 use std::fmt;
 use std::str::FromStr;
 
@@ -290,7 +289,7 @@ fn run<M: Model, E>(
 ) -> Result<Summary, E> {
     let clients = |earlier| Clients::new(simulation, think_time, model(simulation), earlier);
     let has_all = |earlier: &u64| {
-        let Ok(summary) = clients(*earlier).run(&mut |_| Ok::<_, Infallible>(()));
+        let Ok(summary) = clients(*earlier).run(&mut |_| Ok::<_, !>(()));
         summary.violations.len() == simulation.violations as usize
     };
     let can_retry = simulation.violations > 0 && simulation.operations <= SHORT_OPERATIONS;

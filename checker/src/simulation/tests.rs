@@ -6,7 +6,6 @@ mod properties;
 mod resolution;
 mod transactions;
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use history::operation::Pairing;
@@ -29,7 +28,7 @@ fn record(simulation: &Simulation, think_time: Nanos) -> (Vec<Event>, Summary) {
     let mut events = Vec::new();
     let Ok(summary) = simulate_paced(simulation, think_time, |event| {
         events.push(event);
-        Ok::<_, Infallible>(())
+        Ok::<_, !>(())
     });
     (events, summary)
 }

@@ -3,7 +3,6 @@
 //! Many Compose files let an application fail until its database is there. Such an exit is tolerated. A service
 //! that keeps failing is not ready within its `start_timeout`.
 
-use std::convert::Infallible;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -26,7 +25,7 @@ impl<'a> Retries<'a> {
     }
 
     /// Starts the nodes that have failed, and returns only with the error of a node that stays down.
-    pub(super) async fn supervise(&self) -> anyhow::Result<Infallible> {
+    pub(super) async fn supervise(&self) -> anyhow::Result<!> {
         let cluster = self.0;
 
         // Without these, every wait of the start is one for a node, and looks for exits itself.

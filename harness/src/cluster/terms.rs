@@ -5,7 +5,6 @@
 //! in which a node led are compared: a follower may report a term before it has stored it.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use history::{Nanos, NodeId, Role};
@@ -64,7 +63,7 @@ impl RunCluster {
         self.roles.all().iter().filter_map(watch).collect()
     }
 
-    pub(crate) async fn watch_terms(&self, watches: &mut [TermWatch], sink: &EventSink) -> Infallible {
+    pub(crate) async fn watch_terms(&self, watches: &mut [TermWatch], sink: &EventSink) -> ! {
         loop {
             watches.iter_mut().for_each(|watch| self.update_terms(watch, sink));
             tokio::time::sleep(PERIOD).await;

@@ -46,6 +46,7 @@ fn errors_after_fault(node: &str, anomaly: &str) -> Value {
 /// The first run is inside a row, and all others are just outside.
 ///
 /// The match has no wildcard, so that a new fact does not compile without its cases.
+#[expect(clippy::too_many_lines, reason = "one match has the cases of all facts")]
 fn sides(row: &Row, sign: Sign) -> Vec<Run> {
     let machine = |millis, node: &str| {
         failing(sign).with_caveat(

@@ -88,7 +88,7 @@ impl FromStr for Interval {
             "exp" => time(times).map(Self::Exponential),
             "uniform" => {
                 let (low, high) = times.split_once("..")?;
-                Some(Self::Uniform(time(low)?, time(high)?)).filter(|_| time(low) <= time(high))
+                (time(low) <= time(high)).then_some(Self::Uniform(time(low)?, time(high)?))
             }
             _ => None,
         });

@@ -14,7 +14,6 @@ mod service;
 mod tests;
 mod watch;
 
-use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
@@ -102,7 +101,7 @@ async fn serve_connection(mut stream: TcpStream, service: Arc<Service>, mut stop
     let _ = set_tcp_user_timeout(&stream, write_timeout.as_millis() as u32);
     let respond = service_fn(|request| {
         let service = service.clone();
-        async move { Ok::<_, Infallible>(service.respond(request).await) }
+        async move { Ok::<_, !>(service.respond(request).await) }
     });
     let mut server = http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(header_timeout);

@@ -11,7 +11,6 @@
 //! without a last line was interrupted. For a slow client nothing is buffered except in its socket; the
 //! changes stay in the history of the node.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -40,12 +39,12 @@ pub(super) struct Lines(mpsc::Receiver<Bytes>);
 
 impl Body for Lines {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = !;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+    ) -> Poll<Option<Result<Frame<Bytes>, !>>> {
         self.0.poll_recv(context).map(|lines| lines.map(|lines| Ok(Frame::data(lines))))
     }
 }

@@ -66,7 +66,7 @@ fn operations(evidence: &Evidence<'_>) -> Vec<ProofOperation> {
         text: describe_within(evidence, operation, OPERATION_CHARACTERS),
         outcome: operation.outcome,
         node: operation.node.clone(),
-        call: Some(operation.call).filter(|_| !operation.is_assumed()),
+        call: (!operation.is_assumed()).then_some(operation.call),
         end: operation.ret.filter(|_| !operation.is_assumed()),
         is_wrong: is_wrong(evidence.anomaly, operation),
     };

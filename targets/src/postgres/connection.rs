@@ -54,8 +54,7 @@ pub(super) async fn connect(to: &Destination) -> Result<Session, SessionError> {
     }
 
     let mut tls = MakeRustlsConnect::new(to.tls_config());
-    let tls = MakeTlsConnect::<TcpStream>::make_tls_connect(&mut tls, &to.server_name());
-    let tls = tls.map_err(|error| SessionError::Misconfigured(error.to_string()))?;
+    let Ok(tls) = MakeTlsConnect::<TcpStream>::make_tls_connect(&mut tls, &to.server_name());
 
     config.ssl_mode(SslMode::Require);
     let (session, connection) = config.connect_raw(stream, tls).await.map_err(not_connected)?;

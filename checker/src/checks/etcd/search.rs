@@ -78,7 +78,7 @@ pub(super) struct Search<'t, 'a> {
 
 impl<'t, 'a> Search<'t, 'a> {
     pub(super) fn new(timeline: &'t Timeline<'a>, start: Start) -> Self {
-        let store = Store::new(Some(start.revision()).filter(|_| start != Start::Empty));
+        let store = Store::new((start != Start::Empty).then(|| start.revision()));
         let (used, choices) = (vec![0; timeline.groups.len()], Vec::new());
         Self { timeline, start, store, used, choices, is_exhaustive: true, ignores_later_answers: false }
     }

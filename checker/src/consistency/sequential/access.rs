@@ -118,7 +118,7 @@ impl Accesses {
         let failed = FxHashSet::from_iter(
             (0..operations.len()).filter(|at| is_aborted(operations, *at)).flat_map(written),
         );
-        let (aborted, garbage): (Vec<(usize, u64)>, Vec<(usize, u64)>) = self
+        let (aborted, garbage): (Vec<(usize, u64)>, Vec<_>) = self
             .never_written
             .iter()
             .partition(|(at, name)| failed.contains(&(operations.key(*at), Some(ValueId(*name as u32)))));

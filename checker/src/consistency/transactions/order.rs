@@ -343,7 +343,7 @@ impl<'a> Search<'a> {
             let is_forced = relation != other && self.sequence.reaches(other[1], other[0]);
             let implied_by = if is_forced { self.sequence.path(other[0]) } else { Vec::new() };
             self.record_path(is_forced.then_some(other[0]));
-            let choice = Some(other).filter(|_| !is_forced && relation != other);
+            let choice = (!is_forced && relation != other).then_some(other);
             self.add(relation, constraint, choice, implied_by);
             return Ok(());
         };

@@ -43,11 +43,11 @@ impl Output {
     }
 
     /// Reads until it is cancelled.
-    pub(super) async fn follow(&mut self) -> std::convert::Infallible {
+    pub(super) async fn follow(&mut self) -> ! {
         loop {
             self.make_room();
             let Ok(read @ 1..) = self.pipe.read_buf(&mut self.end).await else {
-                return std::future::pending().await;
+                std::future::pending::<!>().await
             };
             self.runners.read(&self.end[self.end.len() - read..]);
         }

@@ -8,12 +8,13 @@ use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use fuser::{
-    BsdFileFlags, FileAttr, FileHandle, Filesystem, FopenFlags, Generation, INodeNo, InitFlags, KernelConfig,
-    LockOwner, OpenFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry,
-    ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, TimeOrNow, WriteFlags,
+    FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
+    KernelConfig, LockOwner, Mode, OpenFlags, Owner, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
+    ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, SecurityContext,
+    SetAttr, WriteFlags, XattrFlags,
 };
 use rustix::fs::{AtFlags, Gid, RenameFlags, Uid};
 
@@ -67,7 +68,10 @@ impl DiskFilesystem {
         name: &OsStr,
         entry: &NewEntry<u64>,
     ) -> io::Result<FileAttr> {
-        let owner = (Uid::from_raw(request.uid()), Gid::from_raw(request.gid()));
+        // Only an idmapped mount hides the ids of the caller, and this file system allows none.
+        let (uid, gid) = request.uid().zip(request.gid()).ok_or(rustix::io::Errno::OVERFLOW)?;
+        let owner = (Uid::from_raw(uid), Gid::from_raw(gid));
+
         let made = self.make(owner, parent, name, entry)?;
         if let Some(log) = self.log() {
             log.made(request.pid(), made.ino.0, (parent.0, name), entry, owner);
@@ -122,6 +126,18 @@ impl DiskFilesystem {
     }
 }
 
+fn type_bits(kind: FileType) -> u32 {
+    match kind {
+        FileType::NamedPipe => libc::S_IFIFO,
+        FileType::CharDevice => libc::S_IFCHR,
+        FileType::BlockDevice => libc::S_IFBLK,
+        FileType::Directory => libc::S_IFDIR,
+        FileType::RegularFile => libc::S_IFREG,
+        FileType::Symlink => libc::S_IFLNK,
+        FileType::Socket => libc::S_IFSOCK,
+    }
+}
+
 /// The error for the node. A shortage is recorded, because it is not the node's.
 fn refusal(error: io::Error) -> fuser::Errno {
     shortage::note(&error);
@@ -134,6 +150,8 @@ impl Filesystem for DiskFilesystem {
         let _ = config.set_max_write(WRITE_BYTES);
         // Without this the kernel asks for the attribute `security.capability` before every write.
         let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+        // A recording needs the parts of a direct write in their order, and from the thread that writes.
+        config.remove_capabilities(InitFlags::FUSE_ASYNC_DIO);
         Ok(())
     }
 
@@ -153,20 +171,12 @@ impl Filesystem for DiskFilesystem {
         &self,
         request: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        atime: Option<TimeOrNow>,
-        mtime: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
+        let SetAttr { mode, uid, gid, size, atime, mtime, .. } = changes;
         let change = || -> io::Result<FileAttr> {
             let inode = self.inodes.get(ino.0)?;
             if let Some(length) = size {
@@ -174,7 +184,7 @@ impl Filesystem for DiskFilesystem {
                 self.record(request, ino, || Change::Resize(length));
             }
 
-            let attributes = Attributes { mode, uid, gid, atime, mtime };
+            let attributes = Attributes { mode: mode.map(|mode| mode.bits().into()), uid, gid, atime, mtime };
             if attributes != Attributes::default() {
                 attributes.set(&inode)?;
                 self.record(request, ino, || Change::Attributes(attributes));
@@ -195,16 +205,33 @@ impl Filesystem for DiskFilesystem {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        kind: FileType,
+        mode: Mode,
+        _: Mode,
         rdev: u32,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
+        let mode = type_bits(kind) | u32::from(mode.bits());
         self.entry(reply, self.make_for(request, parent, name, &NewEntry::Special { mode, device: rdev }));
     }
 
-    fn mkdir(&self, request: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
-        self.entry(reply, self.make_for(request, parent, name, &NewEntry::Directory { mode }));
+    fn mkdir(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        _: Mode,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        self.entry(
+            reply,
+            self.make_for(request, parent, name, &NewEntry::Directory { mode: mode.bits().into() }),
+        );
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -215,7 +242,16 @@ impl Filesystem for DiskFilesystem {
         self.done(reply, self.remove_for(request, parent, name, AtFlags::REMOVEDIR));
     }
 
-    fn symlink(&self, request: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
+    fn symlink(
+        &self,
+        request: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
         self.entry(reply, self.make_for(request, parent, name, &NewEntry::Symlink(target.to_owned())));
     }
 
@@ -227,6 +263,7 @@ impl Filesystem for DiskFilesystem {
         newparent: INodeNo,
         newname: &OsStr,
         flags: fuser::RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         let flags = RenameFlags::from_bits_retain(flags.bits());
@@ -255,7 +292,7 @@ impl Filesystem for DiskFilesystem {
         self.entry(reply, self.make_for(request, newparent, newname, &NewEntry::Link(ino.0)));
     }
 
-    fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         let opened = self.inodes.get(ino.0).and_then(|inode| inode.file().map(|_| ()));
         answer!(reply, opened, _done => reply.opened(FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE));
     }
@@ -265,12 +302,15 @@ impl Filesystem for DiskFilesystem {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
-        flags: i32,
+        mode: Mode,
+        _: Mode,
+        flags: OpenFlags,
+        _: bool,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        let file = NewEntry::File { mode, is_exclusive: flags & libc::O_EXCL != 0 };
+        let file = NewEntry::File { mode: mode.bits().into(), is_exclusive: flags.0 & libc::O_EXCL != 0 };
         let made = self.make_for(request, parent, name, &file);
         answer!(reply, made, attr => {
             reply.created(&REMEMBERED, &attr, Generation(0), FileHandle(0), FopenFlags::FOPEN_KEEP_CACHE);
@@ -420,11 +460,12 @@ impl Filesystem for DiskFilesystem {
         ino: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: XattrFlags,
         _: u32,
+        _: bool,
         reply: ReplyEmpty,
     ) {
-        let set = self.inodes.get(ino.0).and_then(|inode| xattr::set(&inode, name, value, flags));
+        let set = self.inodes.get(ino.0).and_then(|inode| xattr::set(&inode, name, value, flags.bits()));
         let change = || Change::Xattr { name: name.to_owned(), value: Some(value.into()) };
         self.done(reply, set.map(|()| self.record(request, ino, change)));
     }
@@ -442,9 +483,10 @@ impl Filesystem for DiskFilesystem {
         _: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
+        let mode = mode.bits();
         let allocated = self.inodes.get(ino.0).and_then(|inode| self.allocate(&inode, offset, length, mode));
         let change = || Change::Allocate { offset, length, mode };
         self.done(reply, allocated.map(|()| self.record(request, ino, change)));

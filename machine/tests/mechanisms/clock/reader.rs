@@ -98,7 +98,7 @@ fn library(way: Way) -> i64 {
 
 /// The process: prints a line for each round of readings.
 pub(crate) fn read_for_ever() {
-    for number in 0.. {
+    for number in 0..u64::MAX {
         let readings = WAYS.map(|way| [kernel(way.clock), library(way), kernel(way.clock)]);
         println!("\n{}", serde_json::json!(Round { number, readings }));
         std::thread::sleep(Duration::from_millis(1));
@@ -150,7 +150,7 @@ pub(crate) fn watch_two_offsets(offsets: [i64; 2]) {
         for _ in 0..3 {
             threads.spawn(|| {
                 let way = WAYS[0];
-                for reading in 0_u64.. {
+                for reading in 0..u64::MAX {
                     let before = kernel(way.clock);
                     let shown: [i64; 32] = std::array::from_fn(|_| library(way));
                     let after = kernel(way.clock);

@@ -153,7 +153,7 @@ impl Fault for Kill {
             for node in &self.victims.nodes {
                 // What a message promises may be in any unsaved page, so all are lost. At an event of the disk
                 // a write is in flight, which may be torn.
-                let seed = Some(self.rng.seed()).filter(|_| self.event.is_none_or(Event::needs_disks));
+                let seed = self.event.is_none_or(Event::needs_disks).then_some(self.rng.seed());
                 let loss = cluster.processes().cut_power(node, seed).await?;
                 ends.push(format!("the disk of {node}: {loss}"));
                 self.lost += loss;

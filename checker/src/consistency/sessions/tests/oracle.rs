@@ -40,7 +40,12 @@ fn history(draws: &[Vec<Draw>], versioned: bool) -> Rows {
     }
     for mut writes in writes_of_keys {
         // Versions contradict sessions and time: every other write may swap its version with the previous one.
-        writes.chunks_exact_mut(2).filter(|pair| choices[pair[1]] % 3 == 0).for_each(|pair| pair.reverse());
+        writes
+            .as_chunks_mut::<2>()
+            .0
+            .iter_mut()
+            .filter(|pair| choices[pair[1]] % 3 == 0)
+            .for_each(|pair| pair.reverse());
         for (version, at) in (1..).zip(writes) {
             let write = &mut rows.operations[at];
             write.output = json!((versioned && write.outcome == Outcome::Ok).then_some(version));

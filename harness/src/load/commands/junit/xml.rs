@@ -90,10 +90,10 @@ pub(super) fn read(bytes: &[u8], cases: &mut Option<Cases>) -> Result<(), Error>
 /// Runners copy the output of tests into their files, so invalid bytes are replaced wherever the encoding is known.
 fn text(bytes: &[u8]) -> Result<String, Error> {
     let declared = match Reader::from_reader(bytes).read_event() {
-        Ok(Event::Decl(declaration)) => declaration.encoding().and_then(Result::ok).map(Vec::from),
+        Ok(Event::Decl(declaration)) => declaration.encoding().and_then(Result::ok).map(String::from),
         _ => None,
     };
-    let encoding = declared.as_deref().unwrap_or(b"UTF-8");
+    let encoding = declared.as_deref().unwrap_or("UTF-8").as_bytes();
 
     std::io::read_to_string(internal::files::decoded(bytes, Some(encoding))).map_err(|_| {
         let name = internal::text::quoted(encoding);
@@ -115,7 +115,7 @@ impl File {
             {
                 Event::Start(element) => {
                     let is_known =
-                        matches!(element.local_name().as_ref(), b"testsuites" | b"testsuite" | b"testcase");
+                        matches!(element.local_name().as_ref(), "testsuites" | "testsuite" | "testcase");
                     if !std::mem::replace(&mut has_root, true) && !is_known {
                         return Err(Error::OtherFormat);
                     }
@@ -135,10 +135,10 @@ impl File {
                 }
                 Event::Eof => return Ok(()),
                 _ if self.text.is_none() => continue,
-                Event::Text(part) => String::from_utf8_lossy(&part).into_owned(),
-                Event::CData(part) => String::from_utf8_lossy(&part).into_owned(),
+                Event::Text(part) => (*part).to_owned(),
+                Event::CData(part) => (*part).to_owned(),
                 Event::GeneralRef(name) => {
-                    let reference = format!("&{};", String::from_utf8_lossy(&name));
+                    let reference = format!("&{};", &*name);
                     quick_xml::escape::unescape(&reference).unwrap_or_default().into_owned()
                 }
                 _ => continue,
@@ -152,15 +152,15 @@ impl File {
         let mut opened = Element { suite: None, declared: None, tests: None, seen_before: self.seen };
 
         match element.local_name().as_ref() {
-            name @ (b"testsuites" | b"testsuite") => {
+            name @ ("testsuites" | "testsuite") => {
                 let numbers =
                     ["failures", "errors"].into_iter().filter_map(|key| get(key)?.parse::<u32>().ok());
                 opened.declared = numbers.map(u64::from).reduce(u64::saturating_add);
                 opened.tests = get("tests").and_then(|number| number.parse().ok());
-                opened.suite = get("name").filter(|_| name == b"testsuite");
+                opened.suite = get("name").filter(|_| name == "testsuite");
             }
-            b"testcase" => self.test = Some(self.test_of(element)),
-            b"skipped" => {
+            "testcase" => self.test = Some(self.test_of(element)),
+            "skipped" => {
                 // pytest has both elements for a skipped test whose teardown fails, and counts that.
                 let is_uncounted = self.open.iter().rev().find_map(|open| open.declared) == Some(0);
                 let is_marked = get("type").is_some_and(|kind| kind == "todo")
@@ -170,7 +170,7 @@ impl File {
                     test.may_fail |= is_marked || is_uncounted;
                 }
             }
-            b"failure" | b"error" | b"flakyFailure" | b"flakyError" | b"rerunFailure" | b"rerunError" => {
+            "failure" | "error" | "flakyFailure" | "flakyError" | "rerunFailure" | "rerunError" => {
                 self.seen += 1;
                 self.is_partial |= self.test.is_none();
                 let test = self.test.get_or_insert_default();
@@ -217,7 +217,7 @@ impl File {
         self.lacks_failure |= declared > Some(self.seen - seen_before);
     }
 
-    fn end(&mut self, element: &[u8]) {
+    fn end(&mut self, element: &str) {
         let tests = self.open.last().and_then(|open| open.tests);
         self.close();
         if let Some(((text, is_of_go), test)) = self.text.take().zip(self.test.as_mut()) {
@@ -231,11 +231,11 @@ impl File {
         }
 
         match element {
-            b"testcase" => self.end_test(),
-            b"failure" | b"error" if self.test.as_ref().is_some_and(|test| test.case.name.is_empty()) => {
+            "testcase" => self.end_test(),
+            "failure" | "error" if self.test.as_ref().is_some_and(|test| test.case.name.is_empty()) => {
                 self.end_test()
             }
-            b"testsuite" => self.end_suite(tests),
+            "testsuite" => self.end_suite(tests),
             _ => {}
         }
     }
@@ -273,9 +273,7 @@ impl File {
 /// A value with an unknown entity stays as it is.
 fn attribute(element: &BytesStart<'_>, key: &str) -> Option<String> {
     let found = element.try_get_attribute(key).ok()??;
-    let value = found
-        .normalized_value(XmlVersion::Implicit1_0)
-        .unwrap_or_else(|_| String::from_utf8_lossy(&found.value));
+    let value = found.normalized_value(XmlVersion::Implicit1_0).unwrap_or_else(|_| found.value.clone());
     Some(value.into_owned()).filter(|value| !value.is_empty())
 }
 
