@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Any
 
-Event = dict[str, Any]
+type Event = dict[str, Any]
 
 
 def violations(statement: Event, sent: dict[int, int], confirmed: set[int]) -> Iterator[tuple[str, int, str]]:

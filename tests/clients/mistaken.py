@@ -59,7 +59,7 @@ def answer(bug: str, operation: dict[str, Any], timeout_s: float) -> dict[str, o
             with closing(HTTPConnection(sys.argv[2], timeout=timeout_s)) as connection:
                 connection.request("POST", "/", json.dumps(operation))
                 return {"type": "ok", "value": json.load(connection.getresponse())}
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             continue
 
     if mistake not in ("", "repeats", "fails"):

@@ -29,7 +29,7 @@ def ask_database(method: str, path: str, body: bytes = b"") -> tuple[int, bytes]
         connection.request(method, path, body)
         response = connection.getresponse()
         return response.status, response.read()
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return 500, b"no database"
     finally:
         connection.close()

@@ -30,7 +30,7 @@ STALL_AT_REQUEST = 40
 FOREVER_S = 3600
 
 # A counter, a random number that separates concurrent writers, and the value.
-Version = tuple[int, int, str]
+type Version = tuple[int, int, str]
 ABSENT: Version = (0, 0, "")
 
 # Each option with its default.
@@ -104,7 +104,7 @@ class Peer:
                 self.connection.connect((self.ip, PEER_PORT))
             self.connection.sendall(message)
             newest: Version = tuple(json.loads(receive(self.connection, b"\n")))
-        except (OSError, EOFError):
+        except OSError, EOFError:
             if self.connection:
                 self.connection.close()
             self.connection = None

@@ -27,7 +27,7 @@ def request(method: str, body: str | None = None) -> dict[str, Any] | None:
             connection.request(method, "/orders/alice", body)
             response = connection.getresponse()
             fields: dict[str, Any] = json.load(response)
-    except (OSError, HTTPException, json.JSONDecodeError):
+    except OSError, HTTPException, json.JSONDecodeError:
         return None
     return fields if response.status == HTTPStatus.OK else None
 

@@ -18,7 +18,7 @@ def take() -> int | None:
         with closing(HTTPConnection(os.environ["SHAKEDOWN_ADDRESSES"], timeout=REQUEST_TIMEOUT_S)) as connection:
             connection.request("POST", "/")
             body = connection.getresponse().read()
-    except (OSError, HTTPException):
+    except OSError, HTTPException:
         return None
 
     # A response that is cut off within its headers looks like one without a body.

@@ -168,7 +168,7 @@ class Kafka:
             try:
                 self.ends(self.leaders([topic], views=1)[topic], [topic], READ_COMMITTED)
                 served.add(topic)
-            except (NotLeaderForPartitionError, UnknownTopicOrPartitionError):
+            except NotLeaderForPartitionError, UnknownTopicOrPartitionError:
                 if remaining(self.deadline) < self.timeout_s / 4:
                     raise
                 time.sleep(self.timeout_s / 20)

@@ -76,7 +76,7 @@ def role() -> str:
     try:
         response = ask(DESCRIBE_QUORUM, 0, b"\0\2" + log + b"\2" + bytes(4) + bytes(3), CONTROLLER_PORT)
         *_, error, leader, epoch = response.numbers(f"bhb{len(log)}xbihii")
-    except (OSError, struct.error):
+    except OSError, struct.error:
         return "no controller"
     return f"active controller, epoch {epoch}" if not error and leader == int(NUMBER) else "standby"
 

@@ -11,7 +11,7 @@ admin.py IP:PORT remove IP:PORT  removes a member
 
 import sys
 from collections.abc import Callable
-from typing import Any, TypeAlias
+from typing import Any
 
 from pymongo import MongoClient
 
@@ -20,7 +20,7 @@ CONNECT_TIMEOUT_MS = 2000
 # A primary that has stepped down is no candidate for so long. By default that is a minute.
 STEP_DOWN_S = 3
 
-Client: TypeAlias = MongoClient[dict[str, Any]]
+type Client = MongoClient[dict[str, Any]]
 
 
 def checkpoint(client: Client) -> None:
@@ -75,5 +75,5 @@ COMMANDS: dict[str, Callable[..., None]] = {
 }
 
 address, command, *arguments = sys.argv[1:]
-with Client(address, directConnection=True, serverSelectionTimeoutMS=CONNECT_TIMEOUT_MS) as node:
+with MongoClient[dict[str, Any]](address, directConnection=True, serverSelectionTimeoutMS=CONNECT_TIMEOUT_MS) as node:
     COMMANDS[command](node, *arguments)

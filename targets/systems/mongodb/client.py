@@ -24,7 +24,7 @@ REFUSED = (10107, 13435)
 MEMBERS = "members"
 DATABASE = ACCESS.database or "test"
 
-Document = dict[str, Any]
+type Document = dict[str, Any]
 
 
 class Session:

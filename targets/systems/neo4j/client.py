@@ -9,14 +9,13 @@ import asyncio
 import sys
 from collections.abc import Coroutine
 from threading import Event
-from typing import Any, TypeVar
+from typing import Any
 
 from neo4j import AsyncGraphDatabase
 from neo4j.exceptions import ClientError, TransientError
 from shakedown_client import ACCESS, Functions, NotDone, Operation, serve, tls_context, without_effect
 
-T = TypeVar("T")
-Steps = list[Any]
+type Steps = list[Any]
 ADDRESS, LOCK = sys.argv[1:]
 LABEL = ACCESS.schema or "Register"
 CONSTRAINT = f"CREATE CONSTRAINT {LABEL} IF NOT EXISTS FOR (r:{LABEL}) REQUIRE r.key IS UNIQUE"
@@ -47,7 +46,7 @@ class Connection:
             max_connection_pool_size=1,
         )
 
-    def wait(self, work: Coroutine[Any, Any, T]) -> T:
+    def wait[T](self, work: Coroutine[Any, Any, T]) -> T:
         return self.runner.run(asyncio.wait_for(work, self.timeout_s))
 
     def close(self) -> None:
@@ -71,7 +70,7 @@ def connect(timeout_s: float) -> Connection:
     return connection
 
 
-def once(connection: Connection, work: Coroutine[Any, Any, T]) -> T:
+def once[T](connection: Connection, work: Coroutine[Any, Any, T]) -> T:
     """Waits for a transaction. `session.execute_write` would repeat it."""
     try:
         return connection.wait(work)

@@ -4,7 +4,6 @@ The client program of a system says after which errors an operation certainly ha
 """
 
 from functools import cache, partial
-from typing import TypeAlias
 
 import pymysql
 from pymysql.constants import CLIENT
@@ -23,7 +22,7 @@ WRITE = "insert into objects (id, value) values (%s, %s) on duplicate key update
 APPEND = "insert into objects (id, elements) values (%s, %s) on duplicate key update elements = concat(elements, ',', %s)"
 
 # Outside of a transaction every statement commits by itself. PyMySQL sends it once.
-Session: TypeAlias = "pymysql.Connection[Cursor]"
+type Session = pymysql.Connection[Cursor]
 
 
 def create_tables(address: str, port: int) -> None:

@@ -3,14 +3,13 @@
 import socket
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, TypeVar
+from typing import Any
 
 from redis import BusyLoadingError, Connection, ConnectionPool, ReadOnlyError, Redis, ResponseError
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 from shakedown_client import ACCESS, Disconnected, Endpoint, NotDone, Operation, tls_context
 
-S = TypeVar("S")
 SET = f"{ACCESS.prefix}all"
 # A script is executed atomically.
 CAS = """
@@ -44,7 +43,7 @@ def open_server(node: Endpoint, timeout_s: float) -> Redis:
     return Redis.from_pool(ConnectionPool(TlsConnection, host=node.ip, port=node.port, **options))
 
 
-def certain(command: Callable[[S, Operation], object]) -> Callable[[S, Operation], object]:
+def certain[S](command: Callable[[S, Operation], object]) -> Callable[[S, Operation], object]:
     """A server that answers with an error, such as `CLUSTERDOWN`, has not executed the command."""
 
     @wraps(command)
