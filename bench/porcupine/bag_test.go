@@ -12,19 +12,19 @@ import (
 // of unknown outcome takes any one element, or none.
 func powerSetBag() porcupine.Model {
 	model := porcupine.NondeterministicModel{
-		Init:  func() []interface{} { return []interface{}{bag{}} },
+		Init:  func() []any { return []any{bag{}} },
 		Equal: bagModel(nil).Equal,
-		Step: func(state, input, output interface{}) []interface{} {
+		Step: func(state, input, output any) []any {
 			held := state.(bag)
 			if input.(call).function == dequeue && output == nil {
-				after := []interface{}{held}
+				after := []any{held}
 				for place := range held.items {
 					after = append(after, bag{without(held.items, place), 0})
 				}
 				return after
 			}
 			if legal, next := held.step(input.(call), output); legal {
-				return []interface{}{next}
+				return []any{next}
 			}
 			return nil
 		},

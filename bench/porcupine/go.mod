@@ -1,6 +1,6 @@
 module shakedown/bench/porcupine
 
-go 1.23
+go 1.27.0
 
 require (
 	github.com/anishathalye/porcupine v1.3.1

@@ -105,7 +105,7 @@ func peakBytes() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, text := range strings.Split(string(status), "\n") {
+	for text := range strings.SplitSeq(string(status), "\n") {
 		if fields := strings.Fields(text); len(fields) == 3 && fields[0] == "VmHWM:" {
 			kibibytes, err := strconv.ParseUint(fields[1], 10, 64)
 			return kibibytes << 10, err

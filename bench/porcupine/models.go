@@ -91,9 +91,9 @@ func hashItems(items []int32) uint64 {
 func registerModel(*history) porcupine.Model {
 	return porcupine.Model{
 		Partition: byKey,
-		Init:      func() interface{} { return 0 },
-		Hash:      func(state interface{}) uint64 { return mix(uint64(state.(int))) },
-		Step: func(state, input, output interface{}) (bool, interface{}) {
+		Init:      func() any { return 0 },
+		Hash:      func(state any) uint64 { return mix(uint64(state.(int))) },
+		Step: func(state, input, output any) (bool, any) {
 			asked := input.(call)
 			switch asked.function {
 			case read:
@@ -118,16 +118,16 @@ func kvModel(*history) porcupine.Model {
 	seed := maphash.MakeSeed()
 	return porcupine.Model{
 		Partition: byKey,
-		Init:      func() interface{} { return text{} },
-		Hash: func(state interface{}) uint64 {
+		Init:      func() any { return text{} },
+		Hash: func(state any) uint64 {
 			held := state.(text)
 			if !held.present {
 				return 0
 			}
 			return maphash.String(seed, held.value)
 		},
-		Equal: func(one, other interface{}) bool { return one.(text) == other.(text) },
-		Step: func(state, input, output interface{}) (bool, interface{}) {
+		Equal: func(one, other any) bool { return one.(text) == other.(text) },
+		Step: func(state, input, output any) (bool, any) {
 			held, asked := state.(text), input.(textCall)
 			switch asked.function {
 			case read:
@@ -160,14 +160,14 @@ func setModel(history *history) porcupine.Model {
 		Partition: func(operations []porcupine.Operation) [][]porcupine.Operation {
 			return split(operations, func(c asked) [2]int { return [2]int{c.object(), c.(call).argument} })
 		},
-		Init: func() interface{} { return false },
-		Hash: func(state interface{}) uint64 {
+		Init: func() any { return false },
+		Hash: func(state any) uint64 {
 			if state.(bool) {
 				return mix(1)
 			}
 			return 0
 		},
-		Step: func(state, input, output interface{}) (bool, interface{}) {
+		Step: func(state, input, output any) (bool, any) {
 			switch input.(call).function {
 			case add:
 				return true, true
@@ -181,7 +181,7 @@ func setModel(history *history) porcupine.Model {
 
 // wholeSetModel: the state is the sorted slice of elements.
 func wholeSetModel() porcupine.Model {
-	return itemsModel(func(state, input, output interface{}) (bool, interface{}) {
+	return itemsModel(func(state, input, output any) (bool, any) {
 		held, asked := state.([]int32), input.(call)
 		if asked.function == read {
 			seen := slices.Clone(output.([]int32))
@@ -203,7 +203,7 @@ func wholeSetModel() porcupine.Model {
 
 // queueModel: the state is the slice of elements, first in first. A dequeue shares memory with the state before it.
 func queueModel(*history) porcupine.Model {
-	return itemsModel(func(state, input, output interface{}) (bool, interface{}) {
+	return itemsModel(func(state, input, output any) (bool, any) {
 		held, asked := state.([]int32), input.(call)
 		if asked.function == enqueue {
 			return true, with(held, len(held), int32(asked.argument))
@@ -234,21 +234,21 @@ type bag struct {
 func bagModel(*history) porcupine.Model {
 	return porcupine.Model{
 		Partition: byKey,
-		Init:      func() interface{} { return bag{} },
-		Hash: func(state interface{}) uint64 {
+		Init:      func() any { return bag{} },
+		Hash: func(state any) uint64 {
 			held := state.(bag)
 			return mix(hashItems(held.items) ^ uint64(held.takers)<<32)
 		},
-		Equal: func(one, other interface{}) bool {
+		Equal: func(one, other any) bool {
 			return one.(bag).takers == other.(bag).takers && slices.Equal(one.(bag).items, other.(bag).items)
 		},
-		Step: func(state, input, output interface{}) (bool, interface{}) {
+		Step: func(state, input, output any) (bool, any) {
 			return state.(bag).step(input.(call), output)
 		},
 	}
 }
 
-func (b bag) step(asked call, output interface{}) (bool, interface{}) {
+func (b bag) step(asked call, output any) (bool, any) {
 	if asked.function == enqueue {
 		place, _ := slices.BinarySearch(b.items, int32(asked.argument))
 		return true, bag{with(b.items, place, int32(asked.argument)), b.takers}
@@ -269,7 +269,7 @@ func (b bag) step(asked call, output interface{}) (bool, interface{}) {
 
 // appendListModel: the state is the slice of elements in their order.
 func appendListModel(*history) porcupine.Model {
-	return itemsModel(func(state, input, output interface{}) (bool, interface{}) {
+	return itemsModel(func(state, input, output any) (bool, any) {
 		held, asked := state.([]int32), input.(call)
 		if asked.function == read {
 			return slices.Equal(held, output.([]int32)), state
@@ -279,17 +279,17 @@ func appendListModel(*history) porcupine.Model {
 }
 
 // itemsModel: the state is a slice of elements. Slices are never written to after they are made.
-func itemsModel(step func(state, input, output interface{}) (bool, interface{})) porcupine.Model {
+func itemsModel(step func(state, input, output any) (bool, any)) porcupine.Model {
 	return porcupine.Model{
 		Partition: byKey,
-		Init:      func() interface{} { return []int32{} },
-		Hash:      func(state interface{}) uint64 { return hashItems(state.([]int32)) },
+		Init:      func() any { return []int32{} },
+		Hash:      func(state any) uint64 { return hashItems(state.([]int32)) },
 		Equal:     equalItems,
 		Step:      step,
 	}
 }
 
-func equalItems(one, other interface{}) bool {
+func equalItems(one, other any) bool {
 	return slices.Equal(one.([]int32), other.([]int32))
 }
 

@@ -154,7 +154,7 @@ func asText(key int, function function, argument, expected json.RawMessage) (ask
 }
 
 // answer decodes an observation.
-func (d *decoder) answer(e *event) (interface{}, error) {
+func (d *decoder) answer(e *event) (any, error) {
 	signature, err := d.signature(e)
 	if err != nil {
 		return nil, err
@@ -178,7 +178,7 @@ func (d *decoder) answer(e *event) (interface{}, error) {
 // done is the observation of a function that observes nothing. An operation of unknown outcome has none, nil.
 type done struct{}
 
-func (d *decoder) list(raw json.RawMessage) (interface{}, error) {
+func (d *decoder) list(raw json.RawMessage) (any, error) {
 	var elements []json.RawMessage
 	if len(raw) > 0 {
 		if err := json.Unmarshal(raw, &elements); err != nil {
@@ -208,7 +208,7 @@ func (d *decoder) value(raw json.RawMessage) (int, error) {
 	}
 	reader := json.NewDecoder(bytes.NewReader(raw))
 	reader.UseNumber()
-	var decoded interface{}
+	var decoded any
 	if err := reader.Decode(&decoded); err != nil {
 		return 0, err
 	}

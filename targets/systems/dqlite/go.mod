@@ -1,6 +1,6 @@
 module shakedown/targets/systems/dqlite
 
-go 1.19
+go 1.27.0
 
 require github.com/canonical/go-dqlite v1.11.5
 
