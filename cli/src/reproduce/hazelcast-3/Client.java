@@ -7,9 +7,6 @@ import com.hazelcast.client.HazelcastClient;
 import com.hazelcast.client.config.ClientConfig;
 import com.hazelcast.core.HazelcastInstance;
 import com.hazelcast.core.IMap;
-import java.io.BufferedReader;
-import java.io.IOException;
-import java.io.InputStreamReader;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
@@ -53,27 +50,25 @@ public final class Client {
     }
 
     private static Object perform(HazelcastInstance node, String function, String key, JsonElement value) {
-        switch (function) {
-            case "read":
-                return key == null ? node.getMap(SET).getOrDefault(SET, List.of()) : node.getAtomicReference(key).get();
-            case "write":
+        return switch (function) {
+            case "read" -> key == null ? node.getMap(SET).getOrDefault(SET, List.of()) : node.getAtomicReference(key).get();
+            case "write" -> {
                 node.getAtomicReference(key).set(value.getAsLong());
-                return null;
-            case "cas":
+                yield null;
+            }
+            case "cas" -> {
                 JsonArray pair = value.getAsJsonArray();
-                return node.getAtomicReference(key).compareAndSet(pair.get(0).getAsLong(), pair.get(1).getAsLong());
-            case "add":
+                yield node.getAtomicReference(key).compareAndSet(pair.get(0).getAsLong(), pair.get(1).getAsLong());
+            }
+            case "add" -> {
                 add(node.getMap(SET), value.getAsLong());
-                return null;
-            case "generate":
-                return node.getIdGenerator(key).newId();
-            case "enqueue":
-                return node.getQueue(key).add(value.getAsLong());
-            case "dequeue":
-                return node.getQueue(key).poll();
-            default:
-                throw new IllegalArgumentException(function);
-        }
+                yield null;
+            }
+            case "generate" -> node.getIdGenerator(key).newId();
+            case "enqueue" -> node.getQueue(key).add(value.getAsLong());
+            case "dequeue" -> node.getQueue(key).poll();
+            default -> throw new IllegalArgumentException(function);
+        };
     }
 
     private Map<String, Object> answer(JsonObject operation) {
@@ -90,23 +85,22 @@ public final class Client {
         return answer;
     }
 
-    public static void main(String[] arguments) throws IOException {
+    static void main(String[] arguments) {
         Client client = new Client(arguments[0]);
         List<String> functions = List.of("read", "write", "cas", "add", "generate", "enqueue", "dequeue");
 
-        BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
-        long timeoutMs = GSON.fromJson(input.readLine(), JsonObject.class).get("timeout_ms").getAsLong();
-        System.out.println(GSON.toJson(Map.of("shakedown", 1, "concurrent", true, "functions", functions)));
+        long timeoutMs = GSON.fromJson(IO.readln(), JsonObject.class).get("timeout_ms").getAsLong();
+        IO.println(GSON.toJson(Map.of("shakedown", 1, "concurrent", true, "functions", functions)));
 
         // The calls of the driver have no time limit.
         ExecutorService threads = Executors.newCachedThreadPool();
-        for (String line = input.readLine(); line != null; line = input.readLine()) {
+        for (String line = IO.readln(); line != null; line = IO.readln()) {
             JsonObject operation = GSON.fromJson(line, JsonObject.class);
             CompletableFuture.supplyAsync(() -> client.answer(operation), threads)
                 .completeOnTimeout(new HashMap<>(Map.of("type", "info", "error", "timeout")), timeoutMs, TimeUnit.MILLISECONDS)
                 .thenAccept(answer -> {
                     answer.put("id", operation.get("id"));
-                    System.out.println(GSON.toJson(answer));
+                    IO.println(GSON.toJson(answer));
                 });
         }
         System.exit(0);

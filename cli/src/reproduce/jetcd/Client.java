@@ -11,9 +11,6 @@ import io.etcd.jetcd.op.Cmp;
 import io.etcd.jetcd.op.CmpTarget;
 import io.etcd.jetcd.op.Op;
 import io.etcd.jetcd.options.PutOption;
-import java.io.BufferedReader;
-import java.io.IOException;
-import java.io.InputStreamReader;
 import java.nio.charset.StandardCharsets;
 import java.util.HashMap;
 import java.util.List;
@@ -52,16 +49,15 @@ public final class Client {
     private static void answer(JsonElement id, Object result, Throwable error) {
         Map<String, Object> answer = new HashMap<>(Map.of("id", id, "type", error == null ? "ok" : "info"));
         answer.put(error == null ? "value" : "error", error == null ? result : error.toString());
-        System.out.println(GSON.toJson(answer));
+        IO.println(GSON.toJson(answer));
     }
 
-    public static void main(String[] arguments) throws IOException {
-        BufferedReader input = new BufferedReader(new InputStreamReader(System.in));
-        long timeoutMs = GSON.fromJson(input.readLine(), JsonObject.class).get("timeout_ms").getAsLong();
-        System.out.println(GSON.toJson(Map.of("shakedown", 1, "concurrent", true, "functions", List.of("read", "write", "cas"))));
+    static void main(String[] arguments) {
+        long timeoutMs = GSON.fromJson(IO.readln(), JsonObject.class).get("timeout_ms").getAsLong();
+        IO.println(GSON.toJson(Map.of("shakedown", 1, "concurrent", true, "functions", List.of("read", "write", "cas"))));
 
         KV store = null;
-        for (String line = input.readLine(); line != null; line = input.readLine()) {
+        for (String line = IO.readln(); line != null; line = IO.readln()) {
             if (store == null) {
                 store = io.etcd.jetcd.Client.builder().endpoints("http://" + arguments[0]).build().getKVClient();
             }
