@@ -10,7 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define MILLISECONDS 60
+constexpr int MILLISECONDS = 60;
 
 static atomic_int sent;
 static int epoll, pair[2];
@@ -24,7 +24,7 @@ static int by_signal(int milliseconds) {
     sigset_t set;
     sigemptyset(&set);
     struct timespec time = {milliseconds / 1000, milliseconds % 1000 * 1000000};
-    return sigtimedwait(&set, NULL, &time) < 0 ? errno : 0;
+    return sigtimedwait(&set, nullptr, &time) < 0 ? errno : 0;
 }
 
 static int by_socket(int milliseconds) {
@@ -34,13 +34,13 @@ static int by_socket(int milliseconds) {
     return read(pair[0], &byte, 1) < 0 ? errno : 0;
 }
 
-static long long now_ms(void) {
+static long long now_ms() {
     struct timespec time;
     clock_gettime(CLOCK_MONOTONIC, &time);
     return time.tv_sec * 1000LL + time.tv_nsec / 1000000;
 }
 
-static void *waiter(void *unused) {
+[[noreturn]] static void *waiter(void *) {
     int (*ways[])(int) = {by_epoll, by_signal, by_socket};
     int signals[] = {SIGCHLD, SIGCONT, SIGUSR1, SIGWINCH};
 
@@ -50,7 +50,7 @@ static void *waiter(void *unused) {
             long long began = now_ms();
             int error = ways[way](sent == SIGWINCH ? 600000 : MILLISECONDS);
             // A socket counts in ticks of up to 10 ms.
-            int is_due = error == EAGAIN && now_ms() - began >= MILLISECONDS - 10;
+            bool is_due = error == EAGAIN && now_ms() - began >= MILLISECONDS - 10;
             printf("%s ", error == EINTR ? "interrupted" : is_due ? "timeout" : "wrong");
         }
     }
@@ -59,16 +59,16 @@ static void *waiter(void *unused) {
     for (;;) pause();
 }
 
-static void handler(int signal) {}
+static void handler(int) {}
 
-int main(void) {
+int main() {
     signal(SIGUSR1, SIG_IGN);
     signal(SIGWINCH, handler);
     epoll = epoll_create1(0);
     socketpair(AF_UNIX, SOCK_STREAM, 0, pair);
 
     pthread_t thread;
-    pthread_create(&thread, NULL, waiter, NULL);
+    pthread_create(&thread, nullptr, waiter, nullptr);
     for (;;) {
         pthread_kill(thread, sent);
         usleep(5000);

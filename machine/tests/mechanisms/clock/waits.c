@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define SECOND 1000000000LL
+constexpr long long SECOND = 1'000'000'000;
 
 struct way {
     const char *name;
@@ -23,7 +23,7 @@ struct way {
     clockid_t wall, monotonic;
 };
 
-static int is_wall;
+static bool is_wall;
 static long long length;
 
 static int condition(clockid_t clock, const struct timespec *deadline) {
@@ -34,7 +34,7 @@ static int condition(clockid_t clock, const struct timespec *deadline) {
 }
 
 static int sleeping(clockid_t clock, const struct timespec *deadline) {
-    return clock_nanosleep(clock, TIMER_ABSTIME, deadline, NULL);
+    return clock_nanosleep(clock, TIMER_ABSTIME, deadline, nullptr);
 }
 
 // The main thread seems to hold the lock. Every kernel has this call only for the wall clock.
@@ -50,7 +50,7 @@ static int polled(clockid_t clock, struct itimerspec setting) {
     struct epoll_event event = {.events = EPOLLIN};
     epoll_ctl(poll, EPOLL_CTL_ADD, timer, &event);
 
-    int failed = timerfd_settime(timer, TFD_TIMER_ABSTIME, &setting, NULL) || epoll_wait(poll, &event, 1, -1) != 1;
+    int failed = timerfd_settime(timer, TFD_TIMER_ABSTIME, &setting, nullptr) || epoll_wait(poll, &event, 1, -1) != 1;
     close(timer);
     close(poll);
     return failed;
@@ -71,8 +71,8 @@ static int signalled(clockid_t clock, const struct timespec *deadline) {
     sigemptyset(&alarm);
     sigaddset(&alarm, SIGALRM);
 
-    int failed = timer_create(clock, NULL, &timer) ||
-                 timer_settime(timer, TIMER_ABSTIME, &(struct itimerspec){.it_value = *deadline}, NULL) ||
+    int failed = timer_create(clock, nullptr, &timer) ||
+                 timer_settime(timer, TIMER_ABSTIME, &(struct itimerspec){.it_value = *deadline}, nullptr) ||
                  sigwaitinfo(&alarm, &details) != SIGALRM || details.si_code != SI_TIMER;
     timer_delete(timer);
     return failed;
@@ -84,7 +84,7 @@ static long long now(clockid_t clock) {
     return time.tv_sec * SECOND + time.tv_nsec;
 }
 
-static void *repeat(void *argument) {
+[[noreturn]] static void *repeat(void *argument) {
     const struct way *way = argument;
     clockid_t clock = is_wall ? way->wall : way->monotonic;
     for (;;) {
@@ -112,7 +112,7 @@ int main(int count, char **arguments) {
 
     sigset_t all;
     sigfillset(&all);
-    pthread_sigmask(SIG_BLOCK, &all, NULL);
-    for (size_t i = 0; i < sizeof ways / sizeof *ways; i++) pthread_create(&(pthread_t){0}, NULL, repeat, &ways[i]);
+    pthread_sigmask(SIG_BLOCK, &all, nullptr);
+    for (size_t i = 0; i < sizeof ways / sizeof *ways; i++) pthread_create(&(pthread_t){0}, nullptr, repeat, &ways[i]);
     pause();
 }
