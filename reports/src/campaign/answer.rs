@@ -7,7 +7,9 @@ mod speed;
 pub(super) mod undecided;
 mod upgrade;
 
-use formats::campaign::{Approach, Aspect, Comparison, Dimension, Row, Speed, Standing, Status, Summary};
+use formats::campaign::{
+    Approach, Aspect, Comparison, Dimension, Purpose, Row, Speed, Standing, Status, Summary,
+};
 use internal::lists::distinct;
 use serde::Serialize;
 
@@ -84,6 +86,8 @@ pub fn answer(summary: &Summary) -> Vec<(&'static str, String)> {
         lines.push(("speed", name + &speed(summary, comparison, target)));
     }
 
+    lines.extend(forced_stops(summary, comparison).map(|text| ("stops", text)));
+
     let left = untested(summary, comparison);
     lines.extend((!left.is_empty()).then(|| ("no time for", left.join("; "))));
     lines
@@ -116,6 +120,21 @@ fn release(summary: &Summary, comparison: &Comparison, mut causes: Vec<String>) 
     let is_said = matches!(undecided::cause(summary), Some(undecided::Cause::Builds(_)));
     let lead = if is_equal && !is_said { "the builds are equal; " } else { "" };
     format!("{lead}{answer} ({})", explored(summary))
+}
+
+/// An upgrade stops nodes of both builds, so it counts for neither.
+fn forced_stops(summary: &Summary, comparison: &Comparison) -> Option<String> {
+    let rows = summary
+        .runs
+        .iter()
+        .chain(&comparison.runs)
+        .filter(|row| row.planned.purpose != Some(Purpose::Upgrade));
+    let of_new_build = rows.filter(|row| !row.planned.on_baseline);
+
+    let stops: u64 = of_new_build.filter_map(|row| row.result.as_ref()?.figures.forced_stops).sum();
+    (stops > 0).then(|| {
+        format!("the new build ignored its stop signal {}, and was killed", plural(stops as usize, "time"))
+    })
 }
 
 /// `explored in 12 runs: 5 of 8 kinds of runs, 3 of 9 faults`. Upgrades and repeats explore nothing new.

@@ -60,6 +60,17 @@ fn entry_of_an_old_bug_does_not_cover_a_regression_and_the_offered_one_does() {
 }
 
 #[test]
+fn answer_names_the_forced_stops_of_the_new_build() {
+    let mut summary = release(&[]).night_of(None, PASSED, NOWHERE);
+    let stops = |summary: &Summary| answer(summary).into_iter().find(|(label, _)| *label == "stops");
+    assert_eq!(stops(&summary), None);
+
+    let row = summary.runs.iter_mut().find(|row| row.planned.purpose.is_none()).unwrap();
+    row.result.as_mut().unwrap().figures.forced_stops = Some(2);
+    assert_eq!(stops(&summary).unwrap().1, "the new build ignored its stop signal 2 times, and was killed");
+}
+
+#[test]
 fn entries_that_the_page_offers_for_a_new_regression_accept_it_at_once() {
     let logs = [[true, false]; 4];
     let summary = release(&[]).night_of(None, PASSED, logs);
