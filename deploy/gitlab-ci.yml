@@ -3,8 +3,8 @@
 #
 # In a container, disk faults and the partitions of some systems need a privileged runner.
 .shakedown:
-  # Any image with glibc and curl in which your system builds.
-  image: buildpack-deps:bookworm
+  # Any image with glibc and curl in which your system builds. The clients of shipped systems need Python 3.14 or later.
+  image: python:3.14-bookworm
   variables:
     # The number of machines that share the night. Change it here: `parallel` cannot read a variable of the project.
     SHAKEDOWN_SHARDS: &shards 1

@@ -38,7 +38,7 @@ fn missing_package_manager_comes_first() {
 
 #[test]
 fn build_needs_no_root_when_its_libraries_are_installed() {
-    let go = ("go", "go version go1.19.8 linux/amd64");
+    let go = ("go", "go version go1.27.5 linux/amd64");
     assert_has(&said_with(&[go, ("dpkg-query", "not-installed")], "install dqlite"), &["libsqlite3-dev\n"]);
 
     let text = said_with(&[go, ("dpkg-query", "installed")], "install dqlite");

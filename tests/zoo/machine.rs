@@ -34,7 +34,7 @@ write = { send = "GET /{key}={value}", fail = [307, 503] }
 /// The real program behind `python3`, and whether the other account can run it. It cannot reach one in the home of root.
 static PYTHON: LazyLock<(PathBuf, bool)> = LazyLock::new(|| {
     let mut files = std::env::split_paths(search_path()).map(|folder| folder.join("python3"));
-    let python = files.find(|file| file.is_file()).unwrap_or_default();
+    let python = files.find_map(|file| file.canonicalize().ok()).unwrap_or_default();
 
     let status = Command::new(&python).args(["-c", ""]).uid(ACCOUNT).gid(ACCOUNT).current_dir("/").status();
     (python, status.is_ok_and(|status| status.success()))

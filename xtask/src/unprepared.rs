@@ -39,7 +39,6 @@ const PROGRAMS: [&str; 16] = [
     "zsh",
 ];
 const POSTGRES: &str = "/usr/lib/postgresql";
-const SYSTEM_PYTHON: &str = "/usr/bin/python3";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Account {
@@ -151,12 +150,6 @@ fn hidden() -> BTreeSet<PathBuf> {
     let folders = search_path();
     let programs = folders.iter().flat_map(|folder| PROGRAMS.map(|name| folder.join(name)));
     let mut paths = BTreeSet::from_iter(programs.chain([PathBuf::from(POSTGRES)]));
-
-    // The README asks for Python, but not for that of the distribution.
-    let mut pythons = folders.iter().map(|folder| folder.join("python3"));
-    if pythons.any(|python| python != Path::new(SYSTEM_PYTHON) && python.is_file()) {
-        paths.insert(PathBuf::from(SYSTEM_PYTHON));
-    }
 
     paths.retain(|path| path.symlink_metadata().is_ok());
     paths

@@ -28,7 +28,7 @@ const GITLAB: &str = include_str!("gitlab-ci.yml");
 /// The budget of the step `nightly` in the script.
 const NIGHTLY_MINUTES: u32 = 20;
 const EMPTY_BUILD: &str = "  : # for example: make";
-const USUAL_IMAGE: &str = "buildpack-deps:bookworm";
+const USUAL_IMAGE: &str = "python:3.14-bookworm";
 const RUST_IMAGE: &str = concat!("rust:", env!("CARGO_PKG_RUST_VERSION"), "-bookworm");
 
 #[derive(Debug, clap::Args)]

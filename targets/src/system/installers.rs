@@ -15,7 +15,7 @@ const INSTALLERS: [(&str, Source); 5] = [
     ("mvn", Source::Package("maven")),
     ("npm", Source::Package("npm")),
     ("make", Source::Package("make")),
-    ("go", Source::Package("golang")),
+    ("go", Source::Download("https://go.dev/doc/install")),
     ("micromamba", Source::Download("https://github.com/mamba-org/micromamba-releases")),
 ];
 
@@ -80,11 +80,9 @@ pub fn install_steps(install: &str) -> Vec<InstallStep> {
         if !script.iter().any(|step| step.uses(program)) {
             continue;
         }
-        let fetches_module =
-            program == "go" && (install.contains("go install") || install.contains("go get"));
         let is_missing = find_in_path(program).is_none();
 
-        if fetches_module && (is_missing || go_minor().is_some_and(|minor| minor < LEAST_GO_MINOR)) {
+        if program == "go" && (is_missing || go_minor().is_some_and(|minor| minor < LEAST_GO_MINOR)) {
             let advice = format!("put Go 1.{LEAST_GO_MINOR} or later in PATH: https://go.dev/doc/install");
             steps.push(InstallStep::Advice(advice));
         } else if is_missing {

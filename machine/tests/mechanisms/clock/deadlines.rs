@@ -18,7 +18,7 @@ impl Watched {
         if !has("gcc", "gcc") {
             return None;
         }
-        let host = compiled("waits.c", include_str!("waits.c"), "gcc -pthread -o waits waits.c");
+        let host = compiled("waits.c", include_str!("waits.c"), "gcc -std=gnu23 -pthread -o waits waits.c");
         let arguments = [
             "waits",
             if area == Area::Wall { "wall" } else { "monotonic" },
@@ -109,7 +109,8 @@ async fn only_a_signal_with_a_handler_interrupts_a_wait() {
     if !has("gcc", "gcc") {
         return;
     }
-    let host = compiled("ignored.c", include_str!("ignored.c"), "gcc -pthread -o ignored ignored.c");
+    let host =
+        compiled("ignored.c", include_str!("ignored.c"), "gcc -std=gnu23 -pthread -o ignored ignored.c");
     let command = host.command(&n(1), host.path("ignored").to_str().unwrap(), &["ignored"]).await;
     host.processes.add(n(1), command.unwrap());
     let clock = host.processes.give_clock(&n(1), &host.path("clock"), &[Area::Wall]).unwrap();
