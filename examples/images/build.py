@@ -31,6 +31,7 @@ EXAMPLES = HERE.parent
 # The exit status if this machine lacks a program or a package.
 UNAVAILABLE = 3
 
+LOADER_CACHE = Path("/etc/ld.so.cache")
 SERVICE_ID = 999
 TOOLS = "bash cat chmod chown env find hostname id ls mkdir mv rm setpriv sh sleep sync"
 ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
@@ -89,6 +90,10 @@ class Layer:
         listing = subprocess.run(["ldd", *programs], capture_output=True, text=True).stdout
         for library in set(re.findall(r"(/\S+) \(0x", listing)):
             self.copy(Path(library), os.path.normpath(library))
+
+        # Without it, the loader finds no library outside its standard folders.
+        if LOADER_CACHE.exists():
+            self.copy(LOADER_CACHE, str(LOADER_CACHE))
 
     def archive(self) -> bytes:
         buffer = io.BytesIO()
