@@ -19,6 +19,7 @@ mod nodes;
 mod pid_files;
 mod queue;
 mod recording;
+mod refusals;
 mod requests;
 mod restore;
 mod set_up_files;

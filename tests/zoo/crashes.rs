@@ -12,7 +12,7 @@ use internal::crash::{Call, Crash, Survival};
 use judge::incident::{Doubt, Excuse, Standing};
 
 use crate::common::{Folder, assert_has, ended, has};
-use crate::machine::{CLIENT, Machine, Rights};
+use crate::machine::{CLIENT, Machine, Rights, WITHOUT_FAULTS};
 
 const SWEEP: &str = "crashes journal.toml --time-limit 500ms --budget 10m --seed 1";
 /// Enough for a valid sweep, and for every class of a server that only appends.
@@ -216,6 +216,13 @@ fn server_that_recovers_from_elsewhere_is_not_valid() {
     let Some(journal) = Journal::new("copy-elsewhere", &[]) else { return };
     journal.sweep(3, FEW_STATES);
     assert_has(&journal.0.dir.verdict().reason, &["{data}"]);
+}
+
+#[test]
+fn data_of_an_earlier_test_is_named_and_accuses_no_server() {
+    let Some(journal) = Journal::new("copy-elsewhere", &[]) else { return };
+    journal.0.run(0, &format!("run journal.toml --workload register {WITHOUT_FAULTS}"));
+    journal.refuses(5, &["the system has old data"]);
 }
 
 #[test]

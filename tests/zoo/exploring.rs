@@ -72,7 +72,7 @@ mod long {
         assert_has(&machine.run(0, "try careless.toml"), &TABLE);
 
         let night = "campaign --target careless.toml --explore --workload register --faults none --time-limit 2s --out night";
-        assert_has(&machine.run(3, &format!("{night} {OF_RUNS}")), &["changed sample", "[limits]"]);
+        assert_has(&machine.run(3, &format!("{night} {OF_RUNS}")), &["other bytes came back", "[limits]"]);
         assert_has(&machine.dir.read("night/summary.md"), &TABLE);
     }
 

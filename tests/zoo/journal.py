@@ -66,6 +66,7 @@ BUGS = {
     "segv-in-recovery": "dies of SIGSEGV at the first start after a crash",
     "segv-in-worker": "loses a worker by SIGSEGV after a crash, and serves on",
     "rare-damage": "once leaves a file after a crash with which it never starts again",
+    "locked-shard": "fails every write of the keys that end with an even digit after a crash",
     "read-only": "fails every write after a crash",
     "dead-after-compaction": "fails every request after an unfinished compaction",
     "prints-error": "prints an error after a crash, and does not flush it",
@@ -263,6 +264,8 @@ class Store:
 
     def write(self, key: str, value: str) -> int:
         if self.has_crashed and "read-only" in self.switches:
+            return 500
+        if self.has_crashed and "locked-shard" in self.switches and key[-1] in "02468":
             return 500
         if self.has_crashed and "sold-out" in self.switches:
             return 409

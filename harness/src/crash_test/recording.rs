@@ -26,6 +26,7 @@ use crate::judge::crash_state::{Circumstances, Retry};
 use crate::load::Load;
 use crate::load::final_reads::follower_refusals;
 use crate::load::limits::FoundLimits;
+use crate::load::old_data;
 use crate::store::Record;
 
 /// The new files that are named for each step.
@@ -186,6 +187,9 @@ impl Job<'_> {
         let load = Load::new(plan, cluster, &self.memory.recorder);
         let refusals =
             if cluster.serving.len() > 1 { follower_refusals(&load, cluster).await } else { Vec::new() };
+        if self.is_first {
+            old_data::ensure_none(&load, cluster).await?;
+        }
         load.open(&cluster.serving, &refusals).await?;
 
         for role in cluster.roles.all() {

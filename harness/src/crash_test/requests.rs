@@ -13,6 +13,7 @@ use super::job::Job;
 use super::judging::{Judgement, Period};
 use super::nodes::{Nodes, Wait};
 use super::recording::Recorded;
+use super::refusals::Refusals;
 use super::trial::Mode;
 use crate::judge::FinalState;
 use crate::judge::crash_state::Proof;
@@ -36,6 +37,7 @@ pub(super) struct Requests<'a> {
     pub(super) period: Period,
     /// The number of the next template. No earlier one has its values.
     used: u64,
+    refusals: Refusals,
     mode: Mode,
     /// That after the last reads, if it had no failure.
     pub(super) judgement: Option<Judgement>,
@@ -47,6 +49,7 @@ pub(super) struct Position {
     history: Vec<Event>,
     time: Nanos,
     used: u64,
+    refusals: Refusals,
 }
 
 impl Position {
@@ -60,6 +63,7 @@ impl Position {
             history: cut_history::until(&recorded.history, cut, is_message_queue),
             time: cut + pause,
             used: recorded.templates_at(cut),
+            refusals: Refusals::default(),
         }
     }
 }
@@ -68,7 +72,7 @@ impl<'a> Requests<'a> {
     pub(super) async fn after(job: &'a Job<'a>, position: Position, mode: Mode) -> Self {
         job.memory.clear().await;
 
-        let Position { history, time, used } = position;
+        let Position { history, time, used, refusals } = position;
         let recorder = &job.memory.recorder;
         Self {
             job,
@@ -76,6 +80,7 @@ impl<'a> Requests<'a> {
             history,
             period: Period { began: recorder.clock.now(), resumed: time },
             used,
+            refusals,
             mode,
             judgement: None,
         }
@@ -84,7 +89,7 @@ impl<'a> Requests<'a> {
     pub(super) async fn position(&mut self) -> Position {
         self.collect().await;
         let time = self.period.shift(self.job.memory.recorder.clock.now());
-        Position { history: self.history.clone(), time, used: self.used }
+        Position { history: self.history.clone(), time, used: self.used, refusals: self.refusals.clone() }
     }
 
     pub(super) async fn history(&mut self) -> &[Event] {
@@ -323,7 +328,13 @@ impl<'a> Requests<'a> {
             let template = load.workload.template(load.seed, worker, load.workers, self.used);
             self.used += 1;
 
-            match session.perform_once(&template).await {
+            let invocation = session.invocation_of(&template);
+            let performed = session.perform_once(&template).await;
+            if let Some((invocation, (true, completion))) = invocation.zip(performed.as_ref()) {
+                self.refusals.note(&load, invocation, completion);
+            }
+
+            match performed {
                 Some((_, Completion::Fail(why) | Completion::Info(why)))
                     if Declined::parse(&why).is_none() =>
                 {
@@ -342,6 +353,15 @@ impl<'a> Requests<'a> {
             }
         }
         Ok(())
+    }
+
+    /// This comes last, because it changes data that the history does not have.
+    pub(super) async fn repeat_refused(
+        &self,
+        recorded: &Recorded,
+        nodes: &mut Nodes<'_>,
+    ) -> Result<(), Setback> {
+        self.refusals.repeat(&self.load, &recorded.history, nodes).await
     }
 
     /// Judges the nodes alone, with what their replicas have reported.

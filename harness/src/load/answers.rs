@@ -108,7 +108,7 @@ impl Answers {
 }
 
 /// The first line of an error without the numbers that follow its status, which may name a leader or a key.
-pub(super) fn wording(error: &str) -> String {
+pub(crate) fn wording(error: &str) -> String {
     let line = error.lines().next().unwrap_or_default();
     let (status, message) =
         line.split_at(line.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(line.len()));

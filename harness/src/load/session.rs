@@ -178,14 +178,15 @@ impl Session {
 
     /// Performs an operation as a worker does. Returns whether it writes, and its result; `None` if it is skipped.
     pub(crate) async fn perform_once(&mut self, template: &Template) -> Option<(bool, Completion)> {
-        let invocation = self.observed.resolve(template).filter(|_| self.load.is_wanted(template))?;
-        let invocation = invocation.for_target(&self.load.offers);
-        if self.is_needless(&invocation) {
-            return None;
-        }
-
+        let invocation = self.invocation_of(template).filter(|invocation| !self.is_needless(invocation))?;
         let writes = !invocation.is_read() && !is_local(&invocation);
         Some((writes, self.perform(invocation, self.load.recorder.clock.now(), false).await))
+    }
+
+    /// What [`Self::perform_once`] would send now.
+    pub(crate) fn invocation_of(&self, template: &Template) -> Option<Invocation> {
+        let invocation = self.observed.resolve(template).filter(|_| self.load.is_wanted(template))?;
+        Some(invocation.for_target(&self.load.offers))
     }
 
     /// Performs operations in order, each until it succeeds, its attempts or its time are used up, or the caller

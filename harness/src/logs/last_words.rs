@@ -38,9 +38,9 @@ const ASSERTIONS: [&str; 10] = [
 ];
 const FATAL_LEVELS: [&str; 6] = ["fatal", "ftl", "crit", "critical", "emerg", "panic"];
 /// How the words begin by which a short line says only that the program ends, in lower case.
-const FAREWELLS: [&str; 14] = [
+const FAREWELLS: [&str; 15] = [
     "exit", "abort", "shut", "stop", "bye", "goodbye", "terminat", "clos", "quit", "giving", "halt", "dump",
-    "dying", "done",
+    "dying", "done", "continue",
 ];
 const FAREWELL_WORDS: usize = 8;
 /// How the lines begin that a runtime or a launcher adds to any failure.

@@ -26,6 +26,16 @@ fn message_that_the_next_write_brings_back_is_not_called_lost() {
 
 #[test]
 #[ignore = "part of `cargo xtask ci`"]
+fn keys_that_cannot_be_written_after_a_crash_have_not_recovered() {
+    let Some(journal) = Journal::new("locked-shard", &[]) else { return };
+    let anomaly = journal.violation("--workload register").anomaly;
+
+    assert_eq!(anomaly.kind, "not-recovered");
+    assert_has(&anomaly.explanation, &["`write` of key k", "kept failing"]);
+}
+
+#[test]
+#[ignore = "part of `cargo xtask ci`"]
 fn write_that_fails_after_the_cut_may_be_in_the_state() {
     let Some(journal) = Journal::new("rolls-back", &[]) else { return };
     assert!(journal.passes(MORE_STATES).operations.fail > 0);

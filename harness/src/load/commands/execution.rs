@@ -343,7 +343,8 @@ impl CommandLoad {
             return Ok(None);
         };
 
-        let output = Output::new(pipe, self.secrets.clone()).context("cannot read its output")?;
+        let output =
+            Output::new(pipe, self.secrets.clone(), runs_inside).context("cannot read its output")?;
         Ok(Some(Started {
             running,
             output,

@@ -31,14 +31,14 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) fn new(pipe: OwnedFd, secrets: Vec<String>) -> io::Result<Self> {
+    pub(super) fn new(pipe: OwnedFd, secrets: Vec<String>, is_inside: bool) -> io::Result<Self> {
         Ok(Self {
             pipe: Receiver::from_owned_fd(pipe)?,
             end: Vec::new(),
             is_whole: true,
             secrets,
             earlier_failure: None,
-            runners: RunnerOutput::default(),
+            runners: RunnerOutput::new(is_inside),
         })
     }
 
@@ -150,7 +150,7 @@ mod tests {
     #[tokio::test]
     async fn memory_does_not_grow_with_the_output() {
         let (pipe, mut command) = io::pipe().unwrap();
-        let mut output = Output::new(pipe.into(), Vec::new()).unwrap();
+        let mut output = Output::new(pipe.into(), Vec::new(), false).unwrap();
         let prints = tokio::task::spawn_blocking(move || {
             command.write_all(b"--- FAIL: TestA (1s)\n    a_test.go:1: wrong\n").unwrap();
             (0..300).for_each(|_| command.write_all(&[b'x'; 100_000]).unwrap());

@@ -3,8 +3,9 @@
 #[cfg(test)]
 mod tests;
 
-use checker::commands::cases::Cases;
+use checker::commands::cases::{Case, Cases};
 use checker::commands::runners::Runners;
+use checker::symptom::name_of_line;
 
 use crate::logs;
 
@@ -15,9 +16,16 @@ const LINE_BYTES: usize = 32 << 10;
 pub(super) struct RunnerOutput {
     runners: Runners,
     line: Vec<u8>,
+    /// Whether the command is a part of the system, whose sanitizers may report a bug and go on.
+    is_inside: bool,
+    report: Option<Case>,
 }
 
 impl RunnerOutput {
+    pub(super) fn new(is_inside: bool) -> Self {
+        Self { is_inside, ..Self::default() }
+    }
+
     /// Reads the next bytes of the output.
     pub(super) fn read(&mut self, mut bytes: &[u8]) {
         loop {
@@ -32,13 +40,24 @@ impl RunnerOutput {
     }
 
     fn end_line(&mut self) {
-        self.runners.read(&logs::plain(&self.line));
+        let line = logs::plain(&self.line);
+        if self.is_inside && self.report.is_none() && logs::sanitizer::is_header(&line) {
+            self.report = Some(Case::new(&name_of_line(&line)).with_message(&line));
+        }
+
+        self.runners.read(&line);
         self.line.clear();
     }
 
     /// See [`Runners::finish`].
     pub(super) fn finish(mut self, has_status_0: bool) -> Option<Cases> {
         self.end_line();
-        self.runners.finish(has_status_0)
+        let cases = self.runners.finish(has_status_0);
+        let Some(report) = self.report else { return cases };
+
+        let mut cases = cases.unwrap_or_default();
+        cases.has_failure = true;
+        cases.failed.push(report);
+        Some(cases)
     }
 }

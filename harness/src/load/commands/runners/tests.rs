@@ -141,3 +141,13 @@ proptest! {
         prop_assert!(!found.is_complete || found.has_failure && !found.failed.is_empty());
     }
 }
+
+#[test]
+fn report_of_a_sanitizer_fails_a_command_inside_a_node() {
+    let has_failure = |is_inside| {
+        let mut output = RunnerOutput::new(is_inside);
+        output.read(b"kv.c:27:29: runtime error: signed integer overflow\nok\n");
+        output.finish(true).is_some_and(|cases| cases.has_failure)
+    };
+    assert_eq!([true, false].map(has_failure), [true, false]);
+}
