@@ -14,7 +14,13 @@ use crate::{Anomaly, CheckOutcome, Spec};
 /// the last ones.
 fn has_small_proof(history: &Rows, anomaly: &Anomaly) -> bool {
     assert!(anomaly.operations.len() <= 24, "{anomaly:?}");
-    if anomaly.definition.as_ref().unwrap().contains("These are the last 24.") {
+
+    // The proof of a scan follows no order, so it has neither a definition nor steps.
+    let Some(definition) = &anomaly.definition else {
+        assert!(is_proof(history, anomaly), "{anomaly:?}");
+        return true;
+    };
+    if definition.contains("These are the last 24.") {
         assert!(anomaly.details.is_empty(), "{anomaly:?}");
         return false;
     }
@@ -26,7 +32,7 @@ fn has_small_proof(history: &Rows, anomaly: &Anomaly) -> bool {
 /// Whether no order explains the named operations, from any state if earlier operations were left out.
 fn is_proof(history: &Rows, anomaly: &Anomaly) -> bool {
     let mut states = vec![Value::Null];
-    if anomaly.definition.as_ref().unwrap().ends_with("whatever happened before.") {
+    if anomaly.definition.as_ref().is_some_and(|text| text.ends_with("whatever happened before.")) {
         states.extend((0..10).map(|value| json!(value)));
     }
     let mut named = history.clone();
