@@ -304,9 +304,13 @@ impl Decision {
         all.extend(error.map(|error| Entry::open(Subject::Harness, Lack::Broken, error)));
 
         for incident in incidents.iter() {
-            let Standing::Doubt(why) = incident.standing else { continue };
-            let state =
-                if why.has_symptom() { State::Doubted } else { State::Open { because: Lack::Unanswered } };
+            let state = match incident.standing {
+                Standing::Doubt(why) if why.has_symptom() => State::Doubted,
+                Standing::Doubt(_) => State::Open { because: Lack::Unanswered },
+                // One beyond the limit of findings has no proof of its own.
+                Standing::Violation if verdict.anomalies.is_empty() => State::Doubted,
+                Standing::Violation | Standing::Excused(_) => continue,
+            };
             all.push(states(state, incident.explanation.clone()));
         }
 
