@@ -19,6 +19,7 @@ use super::failure::Failure;
 use super::finding::Origin;
 use super::job::Job;
 use super::judging::{NodeRecord, Period};
+use super::refusals::Habits;
 use super::steps::{Restart, Steps};
 use crate::files;
 use crate::judge::FinalState;
@@ -41,6 +42,7 @@ pub(super) struct Recorded {
     /// What `{state}` had at the end.
     pub(super) state: TempDir,
     pub(super) history: Vec<Event>,
+    pub(super) habits: Arc<Habits>,
     pub(super) steps: Vec<Step>,
     /// For each step, how many templates the busiest worker had used at its end.
     templates: Vec<u64>,
@@ -137,9 +139,15 @@ impl Job<'_> {
         let disks = Arc::new(disks.finish(&cluster.processes, &cluster.without_data()).await?);
         let state = self.copy_state()?;
         let first_write = self.first_write(&history).unwrap_or(opened).max(opened);
+
+        // The first two steps are the first start and the undisturbed load.
+        let undisturbed = steps
+            .get(2)
+            .map_or(history.len(), |step| history.partition_point(|event| event.time < step.began));
         let mut recorded = Recorded {
             disks,
             state,
+            habits: Arc::new(Habits::of(&history[..undisturbed])),
             history,
             steps,
             templates,

@@ -2,6 +2,8 @@
 //!
 //! They are repeated after the last reads of a trial, when nothing is recorded any more, so they disturb no check.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use history::{Event, EventKind};
 use workloads::{Completion, Invocation, Request};
 
@@ -9,56 +11,92 @@ use super::failure::Setback;
 use super::nodes::{Nodes, Wait};
 use crate::load::Load;
 use crate::load::answers::{Failure, wording};
+use crate::load::probes::{is_unconditional, preparation};
+use crate::load::served::ATTEMPTS_PER_SUCCESS;
 
 /// Each may take the whole time limit.
 const MOST_KEPT: usize = 4;
 
+/// What a system has answered in a recording, before any of its nodes was stopped.
+#[derive(Default)]
+pub(super) struct Habits {
+    served: BTreeSet<String>,
+    /// The functions with an error that has stayed frequent, on nodes that served them. It may depend on the key.
+    errors: BTreeSet<(String, String)>,
+}
+
+impl Habits {
+    pub(super) fn of(events: &[Event]) -> Self {
+        let successes = events.iter().filter(|event| event.kind == EventKind::Ok);
+        let servers = BTreeSet::from_iter(successes.map(|event| (&*event.f, event.node.as_ref())));
+
+        let mut answers = BTreeMap::<&str, u64>::new();
+        let mut errors = BTreeMap::<(&str, String), u64>::new();
+        for event in events[events.len() / 2..].iter().filter(|event| event.kind != EventKind::Invoke) {
+            if servers.contains(&(&*event.f, event.node.as_ref())) {
+                *answers.entry(&event.f).or_default() += 1;
+                event
+                    .error
+                    .iter()
+                    .for_each(|error| *errors.entry((&event.f, wording(error))).or_default() += 1);
+            }
+        }
+
+        errors.retain(|(function, _), count| *count * ATTEMPTS_PER_SUCCESS >= answers[function]);
+        Self {
+            served: servers.into_iter().map(|(function, _)| function.to_owned()).collect(),
+            errors: errors.into_keys().map(|(function, error)| (function.to_owned(), error)).collect(),
+        }
+    }
+
+    pub(super) fn has(&self, function: &str, error: &str) -> bool {
+        self.errors.contains(&(function.to_owned(), wording(error)))
+    }
+}
+
 #[derive(Clone, Default)]
-pub(super) struct Refusals(Vec<(Invocation, String)>);
+pub(super) struct Refusals(Vec<Invocation>);
 
 impl Refusals {
-    pub(super) fn note(&mut self, load: &Load, invocation: Invocation, completion: &Completion) {
+    pub(super) fn note(
+        &mut self,
+        load: &Load,
+        habits: &Habits,
+        invocation: Invocation,
+        completion: &Completion,
+    ) {
         let Some(Failure { error, .. }) = Failure::of(completion, false) else { return };
+        let function = invocation.function();
 
         // The others depend on a session, a lease or a model of the user, so they may be refused for good.
-        let is_plain = matches!(
-            invocation,
-            Invocation::Request(
-                Request::Write { .. }
-                    | Request::Cas { .. }
-                    | Request::Create { .. }
-                    | Request::Delete { .. }
-                    | Request::Add { .. }
-                    | Request::Enqueue { .. }
-                    | Request::Transaction { .. }
-            )
-        );
+        let can_repeat = is_unconditional(&invocation)
+            || preparation(&invocation).is_some() && habits.served.contains("write")
+            || matches!(invocation, Invocation::Request(Request::Transaction { .. }));
         // Such a workload writes each key once, and a system may refuse a second write.
         let may_be_done = load.workload.properties().reads_back && matches!(completion, Completion::Info(_));
 
         // A system that is still starting refuses everything, so the latest say the most.
-        if is_plain && !may_be_done {
-            self.0.insert(0, (invocation, error));
+        if can_repeat && !may_be_done && habits.served.contains(function) && !habits.has(function, &error) {
+            self.0.retain(|earlier| (earlier.function(), earlier.key()) != (function, invocation.key()));
+            self.0.insert(0, invocation);
             self.0.truncate(MOST_KEPT);
         }
     }
 
-    /// Repeats those that the `recording` shows to work, until each is served through some node.
-    pub(super) async fn repeat(
-        &self,
-        load: &Load,
-        recording: &[Event],
-        nodes: &mut Nodes<'_>,
-    ) -> Result<(), Setback> {
-        for (invocation, _) in self.0.iter().filter(|(one, error)| has_worked(one, error, recording)) {
+    /// Repeats each until it is served through some node.
+    pub(super) async fn repeat(&self, load: &Load, nodes: &mut Nodes<'_>) -> Result<(), Setback> {
+        for invocation in &self.0 {
             let key = invocation.key().map(|key| format!(" of key {key}")).unwrap_or_default();
             let what =
                 format!("`{}`{key} kept failing, although other changes succeeded", invocation.function());
 
             let mut wait = Wait::new(nodes.limit);
             loop {
-                let mut client = (load.connect)(&nodes.contact(), true);
-                let completion = invocation.perform(&mut *client).await;
+                let node = nodes.contact();
+                if let Some(write) = preparation(invocation) {
+                    write.perform(&mut *(load.connect)(&node, true)).await;
+                }
+                let completion = invocation.perform(&mut *(load.connect)(&node, true)).await;
 
                 let Some(Failure { error, .. }) = Failure::of(&completion, false) else { break };
                 nodes.retry(&mut wait, &what, &error).await?;
@@ -68,11 +106,30 @@ impl Refusals {
     }
 }
 
-/// An error that the function gave without a crash too may depend on the key, or on its value.
-fn has_worked(invocation: &Invocation, error: &str, recording: &[Event]) -> bool {
-    let own = || recording.iter().filter(|event| event.f == invocation.function());
-    let is_usual =
-        |event: &Event| event.error.as_deref().is_some_and(|other| wording(other) == wording(error));
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
 
-    own().any(|event| event.kind == EventKind::Ok) && !own().any(is_usual)
+    use super::*;
+
+    /// Whether `503` is a habit after writes, each with its node and whether it was refused.
+    fn is_habit(writes: &[&[(&str, bool)]]) -> bool {
+        let event = |(node, is_refused): (&str, bool)| {
+            let kind = if is_refused { "fail" } else { "ok" };
+            let error = is_refused.then_some("503");
+            let event = json!({"index": 0, "time": 0, "process": 0, "type": kind, "f": "write", "node": node, "error": error});
+            serde_json::from_value(event).unwrap()
+        };
+        Habits::of(&Vec::from_iter(writes.concat().into_iter().map(event))).has("write", "503")
+    }
+
+    #[test]
+    fn error_is_a_habit_only_if_a_serving_node_keeps_giving_it() {
+        let served = [("n1", false); 40];
+
+        assert!(is_habit(&[&served, &[("n1", true); 5]]));
+        assert!(!is_habit(&[&served, &[("n1", true)]]), "it is rare");
+        assert!(!is_habit(&[&[("n1", true); 20], &served]), "it has passed");
+        assert!(!is_habit(&[&served, &[("n2", true); 20]]), "it is that of a follower");
+    }
 }

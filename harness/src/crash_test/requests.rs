@@ -13,7 +13,7 @@ use super::job::Job;
 use super::judging::{Judgement, Period};
 use super::nodes::{Nodes, Wait};
 use super::recording::Recorded;
-use super::refusals::Refusals;
+use super::refusals::{Habits, Refusals};
 use super::trial::Mode;
 use crate::judge::FinalState;
 use crate::judge::crash_state::Proof;
@@ -37,6 +37,7 @@ pub(super) struct Requests<'a> {
     pub(super) period: Period,
     /// The number of the next template. No earlier one has its values.
     used: u64,
+    habits: Arc<Habits>,
     refusals: Refusals,
     mode: Mode,
     /// That after the last reads, if it had no failure.
@@ -49,6 +50,7 @@ pub(super) struct Position {
     history: Vec<Event>,
     time: Nanos,
     used: u64,
+    habits: Arc<Habits>,
     refusals: Refusals,
 }
 
@@ -63,6 +65,7 @@ impl Position {
             history: cut_history::until(&recorded.history, cut, is_message_queue),
             time: cut + pause,
             used: recorded.templates_at(cut),
+            habits: recorded.habits.clone(),
             refusals: Refusals::default(),
         }
     }
@@ -72,7 +75,7 @@ impl<'a> Requests<'a> {
     pub(super) async fn after(job: &'a Job<'a>, position: Position, mode: Mode) -> Self {
         job.memory.clear().await;
 
-        let Position { history, time, used, refusals } = position;
+        let Position { history, time, used, habits, refusals } = position;
         let recorder = &job.memory.recorder;
         Self {
             job,
@@ -80,6 +83,7 @@ impl<'a> Requests<'a> {
             history,
             period: Period { began: recorder.clock.now(), resumed: time },
             used,
+            habits,
             refusals,
             mode,
             judgement: None,
@@ -89,7 +93,13 @@ impl<'a> Requests<'a> {
     pub(super) async fn position(&mut self) -> Position {
         self.collect().await;
         let time = self.period.shift(self.job.memory.recorder.clock.now());
-        Position { history: self.history.clone(), time, used: self.used, refusals: self.refusals.clone() }
+        Position {
+            history: self.history.clone(),
+            time,
+            used: self.used,
+            habits: self.habits.clone(),
+            refusals: self.refusals.clone(),
+        }
     }
 
     pub(super) async fn history(&mut self) -> &[Event] {
@@ -293,11 +303,23 @@ impl<'a> Requests<'a> {
             let what = format!("The data could not be read{}", self.last_request().await.unwrap_or_default());
             let halt = match Exchange::parse(&error) {
                 Some(Exchange::Unreadable(response)) => {
-                    Halt::Unreadable { node, limit: nodes.limit, response }
+                    Halt::Unreadable { node: node.clone(), limit: nodes.limit, response }
                 }
                 _ => Halt::silence(&what, nodes.limit, &format!("{node}: {error}")),
             };
-            nodes.retry_or(&mut wait, halt).await?;
+            let waited = nodes.retry_or(&mut wait, halt).await;
+
+            let function = self.history.last().map_or("", |event| &*event.f);
+            if waited.as_ref().is_err_and(Setback::is_silence)
+                && self.habits.has(function, &error)
+                && !nodes.circumstances.is_bare_majority
+            {
+                return Err(anyhow::anyhow!(
+                    "no node serves all reads of a crash state, and they gave the same error before any crash ({node}: {error})\n\
+                     To do: if each node has only some keys, let the client send a request to the node of its key"
+                ).into());
+            }
+            waited?;
         }
     }
 
@@ -331,7 +353,7 @@ impl<'a> Requests<'a> {
             let invocation = session.invocation_of(&template);
             let performed = session.perform_once(&template).await;
             if let Some((invocation, (true, completion))) = invocation.zip(performed.as_ref()) {
-                self.refusals.note(&load, invocation, completion);
+                self.refusals.note(&load, &self.habits, invocation, completion);
             }
 
             match performed {
@@ -356,12 +378,8 @@ impl<'a> Requests<'a> {
     }
 
     /// This comes last, because it changes data that the history does not have.
-    pub(super) async fn repeat_refused(
-        &self,
-        recorded: &Recorded,
-        nodes: &mut Nodes<'_>,
-    ) -> Result<(), Setback> {
-        self.refusals.repeat(&self.load, &recorded.history, nodes).await
+    pub(super) async fn repeat_refused(&self, nodes: &mut Nodes<'_>) -> Result<(), Setback> {
+        self.refusals.repeat(&self.load, nodes).await
     }
 
     /// Judges the nodes alone, with what their replicas have reported.

@@ -335,7 +335,7 @@ impl<'a> Trial<'a> {
         self.hand_over().await;
         self.requests.read(&mut self.nodes, self.recorded.do_followers_serve).await?;
         self.compare_replicas().await?;
-        self.requests.repeat_refused(self.recorded, &mut self.nodes).await?;
+        self.requests.repeat_refused(&mut self.nodes).await?;
         self.nodes.crash_all(Crash::Kill).await
     }
 

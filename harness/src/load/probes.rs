@@ -88,6 +88,8 @@ pub(crate) struct Refusal {
     /// Whether it may be a result of a user's function, such as "sold out".
     pub(crate) may_be_result: bool,
     pub(crate) usual: Usual,
+    /// Whether it may depend on what the key holds, such as the renewal of a lease that has ended.
+    pub(crate) may_be_of_state: bool,
 }
 
 pub(crate) struct Prober<'a> {
@@ -226,7 +228,7 @@ impl<'a> Prober<'a> {
         }
 
         let invocation = invocation.with_values(|| self.numbers(1).cast_signed());
-        if is_new {
+        if is_new || self.is_after_final_reads {
             self.prepare(&invocation, node).await;
         }
 
@@ -235,14 +237,15 @@ impl<'a> Prober<'a> {
         self.result(function, &invocation, &completion, took)
     }
 
-    /// Writes the value that a compare-and-set on a new key expects. A mismatch would not show that the system can still commit one.
     async fn prepare(&self, invocation: &Invocation, node: &NodeId) {
-        let Invocation::Request(Request::Cas { key, expected, .. }) = invocation else { return };
-        let is_write = |one: &&Example| matches!(one.invocation, Invocation::Request(Request::Write { .. }));
-
-        if self.functions.all.iter().any(|function| function.examples().iter().any(is_write)) {
-            self.perform(&Request::Write { key: key.clone(), value: *expected }.into(), node, false).await;
+        if let Some(write) = preparation(invocation).filter(|_| self.has_writes()) {
+            self.perform(&write, node, false).await;
         }
+    }
+
+    fn has_writes(&self) -> bool {
+        let is_write = |one: &&Example| matches!(one.invocation, Invocation::Request(Request::Write { .. }));
+        self.functions.all.iter().any(|function| function.examples().iter().any(is_write))
     }
 
     async fn attempt_own(
@@ -403,9 +406,40 @@ impl<'a> Prober<'a> {
             is_prompt: !is_silence(&error) && took < PROMPT_ERROR.min(timeout),
             may_be_result: may_be_rightful && !self.functions.own.is_empty(),
             usual: function.usual(&error),
+            may_be_of_state: !is_unconditional(invocation),
             error: error.lines().take(1).collect(),
         })
     }
+}
+
+/// The write after which a compare-and-set matches, or a deletion finds its key. A mismatch does not show that the system can still
+/// commit, and an absent key can have an error of its own.
+pub(crate) fn preparation(invocation: &Invocation) -> Option<Invocation> {
+    let (key, value) = match invocation {
+        Invocation::Request(Request::Cas { key, expected, .. }) => (key, *expected),
+        Invocation::Request(Request::Delete { key }) => (key, FIRST_NUMBER.cast_signed()),
+        _ => return None,
+    };
+    Some(Request::Write { key: key.clone(), value }.into())
+}
+
+/// Whether it is a change that a system accepts whatever the key holds.
+pub(crate) fn is_unconditional(invocation: &Invocation) -> bool {
+    use Request::*;
+
+    matches!(
+        invocation,
+        Invocation::Request(
+            Write { .. }
+                | Put { .. }
+                | Add { .. }
+                | Enqueue { .. }
+                | Publish { .. }
+                | Send { .. }
+                | Increment { .. }
+                | Generate { .. }
+        )
+    )
 }
 
 fn is_grant(invocation: &Invocation) -> bool {

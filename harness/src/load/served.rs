@@ -11,7 +11,7 @@ use workloads::{Feature, Invocation, Request};
 use super::answers::wording;
 
 /// A node serves a function steadily if it succeeds once in so many attempts. The others may conflict, or belong to other shards.
-const ATTEMPTS_PER_SUCCESS: u64 = 10;
+pub(crate) const ATTEMPTS_PER_SUCCESS: u64 = 10;
 const MOST_USUAL_ERRORS: usize = 100;
 /// How many answers before the first fault are kept. The later half of them shows which errors last.
 const LAST_ANSWERS: usize = 200;

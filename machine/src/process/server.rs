@@ -43,6 +43,8 @@ impl Processes {
             return ServerLocation::InNode;
         }
 
+        // A server that has just died no longer holds its sockets either.
+        let sockets = self.listening_sockets(node, address);
         let is_foreign = !sockets.is_subset(&procfs::sockets(procfs::own_pid()));
         let is_visible = self.tree(node).iter().all(|process| !procfs::open_files(process.pid).is_empty());
         if is_foreign && is_visible { ServerLocation::Outside } else { ServerLocation::Unknown }

@@ -192,10 +192,14 @@ impl<S: ExaminedSystem> Examination<'_, S> {
                     let refusals = pending.decisive();
                     let is_served = probed.served.iter().any(|probe| probe.kind == pending.probe.kind);
 
-                    // An absent key can have an error of its own, which the load has seen only at its start.
-                    let is_of_new_key = matches!(pending.probe.key, ProbedKey::New(_))
-                        && refusals.iter().all(|one| one.usual >= Usual::Passing);
-                    is_served && is_of_new_key || refusals.iter().any(|one| one.may_be_result)
+                    // An absent key can have an error of its own, which the load has seldom seen.
+                    let is_of_key = |one: &&Refusal| match pending.probe.key {
+                        ProbedKey::New(_) => one.usual >= Usual::Passing,
+                        ProbedKey::Old(_) => one.usual >= Usual::Passing && one.may_be_of_state,
+                        ProbedKey::Any => false,
+                    };
+                    is_served && refusals.iter().all(is_of_key)
+                        || refusals.iter().any(|one| one.may_be_result)
                 };
                 probed.declined = probed.failed.extract_if(.., may_be_result).collect();
                 probed.expired = Some(expired);
