@@ -28,6 +28,7 @@ const RECORDINGS: &[(&str, RunOutcome, &[&str])] = &[
     ("wrong-bytes", Violation, &["wrong-bytes violation"]),
     ("two-leaders", Violation, &["two-leaders violation", "open idle"]),
     ("exit-at-restart", Violation, &["crash violation", "restart-failed violation", "open blocked"]),
+    ("outage-after-crash", Violation, &["crash violation", "not-recovered crash", "open blocked"]),
     ("panic-at-stop", Violation, &["crash violation", "open idle", "open too-few"]),
     ("aborted-child", Violation, &["crash violation", "open idle"]),
     ("two-panics", Violation, &["crash violation", "forbidden-log violation", "open blocked"]),
@@ -87,7 +88,7 @@ const RECORDINGS: &[(&str, RunOutcome, &[&str])] = &[
             "open unseen",
         ],
     ),
-    ("crash-test-first-start", Unknown, &["crash first-start", "open unmet"]),
+    ("crash-test-first-start", Unknown, &["crash first-start"]),
     // Open requirements.
     ("too-few-operations", Unknown, &["open too-few"]),
     ("fault-misses-data", Unknown, &["untested untested", "open missing-fault"]),
