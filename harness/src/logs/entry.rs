@@ -18,7 +18,7 @@ const GENERIC: &str = "runtime error|concurrent map|closed channel|nil channel|n
     already mutably borrowed|explicit panic|unreachable code|not implemented|not yet implemented|`left |char boundary|\
     nullpointer|nullreference|outofbounds|outofrange|classcast|nosuchelement|concurrentmodification|numberformat|\
     keyerror|indexerror|typeerror|attributeerror|nameerror|unboundlocalerror|referenceerror|rangeerror|invalid literal|\
-    values to unpack|changed size during|terminate called|fatal python error|[errno |(os error |ioexception|unexpected eof|\
+    values to unpack|changed size during|terminate called|fatal python error|[errno |(os error |unexpected eof|\
     eoferror|eofexception|unexpected end of|invalid character|decodeerror|struct.error|recursionerror|stackoverflow|\
     no such file|permission denied|bad file descriptor|input/output error|file already closed|context canceled|deadline exceeded";
 /// Lines of a trace that are not indented, and are no frames.
