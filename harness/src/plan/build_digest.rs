@@ -154,7 +154,10 @@ impl NamedFiles<'_> {
         }
 
         if let Ok(program) = target.provider().executable().locate() {
+            // The script of a version manager knows its own place, and tells the server nothing.
+            let knew_place = self.knows_place;
             self.add(&program);
+            self.knows_place &= knew_place || !INTERPRETERS.contains(&name);
         }
         while self.knows_place
             && let Some(file) = self.data.pop_first()
