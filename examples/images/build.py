@@ -234,7 +234,7 @@ def postgres() -> Image:
 def python() -> Image:
     """The interpreter that runs this program, with its standard library. It has no volume and runs as root."""
     interpreter = Path(sys.executable).resolve()
-    library = Path(sysconfig.get_path("stdlib"))
+    library = Path(sysconfig.get_path("stdlib")).resolve()
 
     layer = Layer()
     layer.link("/usr/local/bin/python3", str(interpreter))
