@@ -143,7 +143,8 @@ def end_worker(number: signal.Signals) -> None:
 
 def misbehave_after_crash(switches: set[str]) -> bool:
     """Returns whether the last process ended without an orderly stop. Only these bugs need to know."""
-    if not switches & {"segv-in-recovery", "segv-in-worker", "read-only", "sold-out", "prints-error", "rare-damage"}:
+    after_crash = {"segv-in-recovery", "segv-in-worker", "read-only", "locked-shard", "sold-out", "prints-error", "rare-damage"}
+    if not switches & after_crash:
         return False
 
     has_crashed = os.path.exists("running")
