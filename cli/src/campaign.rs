@@ -6,7 +6,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use formats::campaign::{Exploration, Measure, PlanHeader, Purpose};
+use ::campaign::{Exploration, Measure, PlanHeader, Purpose};
 use harness::campaign::{
     self, Block, Campaign, CampaignPlan, Cells, Directory, Inputs, Job, Jobs, Length, SHARD, Settings, Shard,
     add_previous, today,

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use formats::campaign::{Gone, Past, PlanHeader, PlannedRun, Row, Status, Summary, UNEXPECTED_PASS, by_cell};
+use ::campaign::{Gone, Past, PlanHeader, PlannedRun, Row, Status, Summary, UNEXPECTED_PASS, by_cell};
 use harness::campaign;
 use harness::exit::{self, usage};
 use internal::text::count;
@@ -388,9 +388,9 @@ fn t(free: usize) -> f64 {
 
 #[cfg(test)]
 pub(super) mod tests {
+    use ::campaign::{Cell, Figures, RunResult};
     use checker::RunOutcome;
     use expect_test::expect;
-    use formats::campaign::{Cell, Figures, RunResult};
     use harness::campaign::CampaignPlan;
     use harness::campaign::PlannedCell;
 

@@ -13,7 +13,6 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, ensure};
 use checker::RunOutcome;
-use formats::run::stored::read_verdict;
 use harness::exit::{self, usage};
 use harness::store::{PARTIAL, REMOVED, is_being_written, is_run_name};
 use harness::{files, own_files};
@@ -21,6 +20,7 @@ use history::RunPaths;
 use images::{Cache, Entry};
 use internal::text;
 use judge::incident::Incident;
+use judge::run::stored::read_verdict;
 use serde::Deserialize;
 
 /// How deep runs are below the given directory: `campaigns/NAME/runs/0001-…/RUN`.

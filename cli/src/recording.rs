@@ -6,12 +6,12 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use anyhow::Context;
-use formats::crash_test::Sweep;
 use harness::exit::{self, usage};
 use harness::perform::log_sources;
 use harness::store::Record;
 use harness::{check, print};
 use history::RunPaths;
+use judge::crash_test::Sweep;
 use reports::merged::{Filter, Period, Recording, Selection, Sources};
 
 use super::output::{self, Existing, cannot_write};

@@ -10,12 +10,12 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use checker::{Expect, Verdict};
-use formats::run::stored::read_verdict;
 use harness::exit::{most_severe, usage};
 use harness::plan::{self, Named, Net, NodeCounts, Plan, of_the_load};
 use harness::store::Record;
 use harness::{Progress, duration, perform, print};
 use history::{RunEntry, RunInfo, RunPaths, RunPhase, ScheduledFault, read_run_entries};
+use judge::run::stored::read_verdict;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {

@@ -14,9 +14,9 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use ::campaign::{PlannedRun, Row, RunResult};
 use anyhow::bail;
 use checker::{Expect, RunOutcome};
-use formats::campaign::{PlannedRun, Row, RunResult};
 use harness::campaign::{self, CampaignPlan, Directory, PlannedCell, Settings};
 use harness::exit::{self, usage};
 use harness::plan::{Arguments, parse_nemeses, separated};

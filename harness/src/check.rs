@@ -140,7 +140,7 @@ struct JsonReport<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     proof: Option<Proof>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    failures: Vec<formats::failure::Failure>,
+    failures: Vec<::judge::failure::Failure>,
 }
 
 /// Checks several histories as one, or a single one together with the other files of its run directory if there is one.

@@ -35,9 +35,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::thread::{self, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
-use formats::crash_test::Sweep;
 use history::RunPaths;
 use internal::text::count;
+use judge::crash_test::Sweep;
 use machine::shortage;
 use parking_lot::Mutex;
 use targets::CrashPolicy;

@@ -3,8 +3,8 @@
 use std::fmt::Display;
 use std::io;
 
+use campaign::Status;
 use checker::{Expect, RunOutcome, Verdict};
-use formats::campaign::Status;
 use history::ReadError;
 
 /// No violation, with sufficient coverage; or the expected violation was found.

@@ -35,13 +35,13 @@ use std::time::Instant;
 use anyhow::Context;
 use checker::raft_trace::with_forgotten;
 use checker::{Budget, Claim, Finding, Sightings, Verdict};
-use formats::run::{StoredVerdict, excused_exits, raft_traces};
 use history::{
     Caveat, History, MissingFault, Note, RunEntry, RunEvent, RunInfo, RunPaths, Truncation, read_history,
     read_run_entries,
 };
 use judge::incident::Incident;
 use judge::requirement::{Step, StepEnd};
+use judge::run::{StoredVerdict, excused_exits, raft_traces};
 use judge::{Decision, Ledger, ReasonParts, Remainder};
 use workloads::Workload;
 

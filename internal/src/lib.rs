@@ -18,3 +18,8 @@ pub mod situations;
 pub mod skip;
 pub mod spelling;
 pub mod text;
+
+/// For `skip_serializing_if` of a count.
+pub fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
+    *count == T::default()
+}

@@ -31,7 +31,7 @@ fn main() {
     }
     for runs in [1, 50, 1000] {
         let (header, planned, results) = campaigns::campaign(runs);
-        let summary = formats::campaign::summarize(&header, &planned, results);
+        let summary = campaign::summarize(&header, &planned, results);
         let files = reports::campaign::render(&summary, "campaign").expect("the demo renders");
         std::fs::write(directory.join(format!("campaign-{runs}.html")), files.html)
             .expect("it can be written");

@@ -1,17 +1,17 @@
 //! What a result means, in a few lines. The terminal ends with them, and the page begins with them.
 //!
-//! A violation or a doubt is shown from its [record](formats::failure), and any other result from the parts of its reason.
+//! A violation or a doubt is shown from its [record](judge::failure), and any other result from the parts of its reason.
 
 mod terminal;
 pub(crate) mod valid;
 
 use checker::{FaultTally, RunOutcome, Verdict};
-use formats::crash_test::Sweep;
-use formats::failure::Failure;
-use formats::text::fault_name;
 use history::{FaultPhase, Nanos};
 use internal::situations::is_case;
 use judge::ReasonParts;
+use judge::crash_test::Sweep;
+use judge::failure::Failure;
+use judge::text::fault_name;
 
 use crate::errors::Errors;
 use crate::failure::plain;

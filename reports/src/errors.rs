@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, HashMap};
 
 use checker::events::is_client_replacement;
 use checker::{RunOutcome, Verdict};
-use formats::origin::meets_outage;
 use history::{History, Nanos, Operation, Outcome, RunPaths, read_history};
 use internal::lists::Order;
+use judge::origin::meets_outage;
 
 use crate::commands::Execution;
 use crate::load::Run;

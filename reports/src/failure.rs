@@ -1,4 +1,4 @@
-//! Builds the [record of each failure](formats::failure), and renders it as text.
+//! Builds the [record of each failure](judge::failure), and renders it as text.
 //!
 //! A record is built once, where a run is read, unless `verdict.json` has it. `run` and `crash_test` put it together: `outage` and
 //! `examined` find the last success, `cause` chooses the faults, `fault_parts` their migrations and forced stops, `proof` the operations,
@@ -16,11 +16,11 @@ mod proof;
 pub(crate) mod run;
 
 use checker::Verdict;
-use formats::crash_test::Sweep;
-use formats::failure::Failure;
-use formats::run::stored::read_verdict;
 use history::RunPaths;
 use internal::lists::distinct;
+use judge::crash_test::Sweep;
+use judge::failure::Failure;
+use judge::run::stored::read_verdict;
 
 use crate::evidence::Evidence;
 use crate::load::Run;

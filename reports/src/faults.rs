@@ -3,11 +3,11 @@
 //! A partition is described by its groups, `n1 n3 | n2 n4 n5`, or by the nodes that cannot receive from others.
 
 use checker::FaultTally;
-use formats::text::fault_name;
 use history::{FaultPhase, FaultScope, Nanos, NodeId, RunEntry, RunEvent};
 use internal::faults::{DeclaredFaults, FaultProperties, Shape};
 use internal::lists::distinct;
 use internal::situations::is_case;
+use judge::text::fault_name;
 use serde::Serialize;
 
 use crate::events::leaders;

@@ -1,7 +1,7 @@
 //! The tables of the roles and links that faults have hit.
 
-use formats::hits::{HitRow, Hits};
-use formats::text::fault_name;
+use judge::hits::{HitRow, Hits};
+use judge::text::fault_name;
 
 /// The heading, the caption and the rows of each table.
 pub(crate) fn tables(hits: &Hits, has_roles: bool) -> [(&str, &str, &[HitRow]); 2] {

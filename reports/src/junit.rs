@@ -9,13 +9,13 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
+use campaign::Cell;
 use checker::assertions::covers;
 use checker::commands::FAILED;
 use checker::{CheckOutcome, CheckResult, RunOutcome};
-use formats::campaign::Cell;
-use formats::crash_test::Sweep;
-use formats::failure::Failure;
 use history::MissingFault;
+use judge::crash_test::Sweep;
+use judge::failure::Failure;
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestSuite};
 
 use crate::commands::Execution;

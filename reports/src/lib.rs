@@ -62,9 +62,9 @@ use std::fs;
 use std::path::PathBuf;
 
 use checker::Verdict;
-use formats::crash_test::Sweep;
-use formats::failure::Failure;
 use history::{History, RunPaths, Truncation};
+use judge::crash_test::Sweep;
+use judge::failure::Failure;
 
 use crate::conclusion::Conclusion;
 use crate::errors::Errors;
@@ -87,8 +87,8 @@ pub use text::{printable, wrapped};
 #[error("{0}")]
 pub struct ReportError(String);
 
-impl From<formats::ReadError> for ReportError {
-    fn from(error: formats::ReadError) -> Self {
+impl From<judge::ReadError> for ReportError {
+    fn from(error: judge::ReadError) -> Self {
         Self(error.to_string())
     }
 }

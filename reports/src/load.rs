@@ -6,10 +6,6 @@
 use std::path::Path;
 
 use checker::{Anomaly, RunOutcome, Verdict};
-use formats::failure::Failure;
-use formats::origin::Origin;
-use formats::run::StoredVerdict;
-use formats::run::stored::{open_verdict, read_record, read_verdict};
 use history::Operations;
 use history::{
     Caveat, EventReader, Format, History, Message, MissingFault, Nanos, Note, Operation, ReadError, RunEntry,
@@ -18,6 +14,10 @@ use history::{
 use internal::faults::DeclaredFaults;
 use internal::lists::{distinct, merge_ranges};
 use judge::ReasonParts;
+use judge::failure::Failure;
+use judge::origin::Origin;
+use judge::run::StoredVerdict;
+use judge::run::stored::{open_verdict, read_record, read_verdict};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -59,7 +59,7 @@ pub(crate) struct Metrics {
     pub(crate) faults: Vec<FaultRow>,
     pub(crate) fault_kinds: Vec<KindRow>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    hits: Option<formats::hits::Hits>,
+    hits: Option<judge::hits::Hits>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) situations: Vec<SituationResult>,
     /// `null` for a system whose leader is not known.

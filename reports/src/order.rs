@@ -1,9 +1,9 @@
-//! Sums up anomalies by kind, in the order that [`formats::known`] has given them.
+//! Sums up anomalies by kind, in the order that [`judge::known`] has given them.
 
 use std::collections::HashMap;
 
 use checker::Anomaly;
-use formats::known::{KnownKinds, first_of_each_kind};
+use judge::known::{KnownKinds, first_of_each_kind};
 
 use crate::text::{clip, grouped, plural};
 

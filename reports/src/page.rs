@@ -15,12 +15,12 @@ mod tested;
 
 use askama::Template;
 use checker::{Anomaly, RunOutcome, Verdict, durability};
-use formats::failure::Failure;
-use formats::known::{KnownKinds, first_of_each_kind};
-use formats::origin::Promise;
-use formats::run::stored::open_verdict;
 use history::RunPaths;
 use judge::ReasonParts;
+use judge::failure::Failure;
+use judge::known::{KnownKinds, first_of_each_kind};
+use judge::origin::Promise;
+use judge::run::stored::open_verdict;
 
 use self::anomaly::AnomalyView;
 use self::context::Fact;

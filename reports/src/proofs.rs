@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use campaign::Proofs;
 use checker::{Anomaly, Verdict};
-use formats::campaign::Proofs;
-use formats::crash_test::Sweep;
-use formats::failure::Failure;
 use history::{History, RunPaths, Truncation};
+use judge::crash_test::Sweep;
+use judge::failure::Failure;
 
 use crate::failure::{self, run};
 use crate::load::Run;

@@ -135,7 +135,7 @@ fn hide_in_command(command: &mut String, hide: &dyn Fn(&mut String)) {
 
 #[cfg(test)]
 mod tests {
-    use formats::failure::{Commands, Failure};
+    use judge::failure::{Commands, Failure};
 
     use super::*;
 

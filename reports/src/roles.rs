@@ -1,7 +1,7 @@
 //! The roles of a run in its reports: their table, their leaders, and the exits that `restart` excused.
 
-use formats::run::excused_nodes;
 use history::{Role, Roles, RunEntry, RunEvent};
+use judge::run::excused_nodes;
 
 use crate::events::leaders;
 use crate::load::Run;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use formats::scenarios::{Cause, PlannedSituation, Reason};
 use history::{FaultPhase, Note, Topic};
 use internal::situations::{PREFIX, RECOVERY_STEP};
+use judge::scenarios::{Cause, PlannedSituation, Reason};
 use serde::{Deserialize, Serialize};
 
 use crate::load::Run;

@@ -6,10 +6,10 @@ use std::io::{BufRead, BufReader};
 use std::ops::Range;
 
 use checker::{Anomaly, Verdict};
-use formats::run::carries;
 use history::message::Envelope;
 use history::{Message, NodeId, RunPaths};
 use internal::lists::distinct;
+use judge::run::carries;
 
 use crate::diagram::Diagram;
 use crate::faults::{self, Fault};

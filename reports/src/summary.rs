@@ -4,12 +4,12 @@ use std::iter::once;
 use std::ops::Range;
 
 use checker::{Anomaly, CheckOutcome, CheckResult, FaultTally, RunOutcome, Verdict};
-use formats::crash_test::Sweep;
-use formats::known::first_of_each_kind;
-use formats::run::stored::open_verdict;
-use formats::text::fault_name;
 use history::{Operation, RunPaths};
 use judge::ReasonParts;
+use judge::crash_test::Sweep;
+use judge::known::first_of_each_kind;
+use judge::run::stored::open_verdict;
+use judge::text::fault_name;
 
 use crate::commands::{self, Execution};
 use crate::conclusion::{self, Conclusion};

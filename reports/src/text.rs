@@ -7,8 +7,8 @@ use checker::Counts;
 use history::{Nanos, RunInfo};
 use serde_json::Value;
 
-pub(crate) use formats::text::{commit, first_sentences, plural, prefixed};
 pub(crate) use internal::text::{grouped, shortened};
+pub(crate) use judge::text::{commit, first_sentences, plural, prefixed};
 
 /// The maximum length of reasons and explanations, in characters.
 pub(crate) const SENTENCE_CHARACTERS: usize = 4000;

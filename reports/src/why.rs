@@ -1,9 +1,9 @@
 //! Why a run or a check has no result, and what to do next.
 
 use checker::{CheckOutcome, RunOutcome, Verdict};
-use formats::campaign::Build;
-use formats::crash_test::Sweep;
 use history::{FaultPhase, RunEvent};
+use judge::build::Build;
+use judge::crash_test::Sweep;
 use judge::harness_error;
 use judge::incident::UNDECIDED_CHECK;
 use judge::run_health::failed_start;

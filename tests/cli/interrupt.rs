@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
-use formats::campaign::{Status, Summary};
+use campaign::{Status, Summary};
 use history::{RunEvent, RunPaths};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::Signal;

@@ -5,8 +5,8 @@
 
 use std::fs::{self, File};
 
+use campaign::{Standing, Status, Summary, stored};
 use flate2::read::GzDecoder;
-use formats::campaign::{Standing, Status, Summary, stored};
 use serde_json::Value;
 
 use crate::common::{Folder, ROOT, assert_has, has, said, stdout};
@@ -71,7 +71,7 @@ fn reopened(dir: &Folder, code: i32) -> [Summary; 2] {
         let text = dir.read(&format!("{out}/summary.json"));
         let again: Value = serde_json::from_str(&text).unwrap();
         assert_eq!(statuses(&again), statuses(&written));
-        assert_eq!(again["schema"], formats::campaign::SCHEMA);
+        assert_eq!(again["schema"], campaign::SCHEMA);
         for deleted in ["--nemesis", "short_name", "\"exact\"", "gap_ms", "\"p99_ms\""] {
             assert!(!text.contains(deleted), "{deleted}: {text}");
         }

@@ -7,9 +7,9 @@ use std::process::Stdio;
 use checker::RunOutcome::{self, Unknown, Valid};
 use checker::Verdict;
 use flate2::read::GzDecoder;
-use formats::run::StoredVerdict;
-use formats::run::stored::read_verdict;
 use history::RunPaths;
+use judge::run::StoredVerdict;
+use judge::run::stored::read_verdict;
 use serde_json::Value;
 
 use crate::common::{Folder, ROOT, Running, assert_has, stdout};
@@ -115,7 +115,7 @@ fn run_of_each_release_is_repeated_with_its_plan() {
         for key in ["workload", "nemesis", "nodes", "seed", "concurrency", "rate", "time_limit_ms"] {
             assert_eq!(again[key], stored[key], "{release}: {key}");
         }
-        assert_eq!(again["schema"], formats::run::SCHEMA);
+        assert_eq!(again["schema"], judge::run::SCHEMA);
     }
 }
 

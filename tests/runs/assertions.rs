@@ -1,7 +1,7 @@
 //! Assertions of nodes and commands, written by scripts in the formats of the SDKs.
 
+use campaign::Summary;
 use checker::RunOutcome;
-use formats::campaign::Summary;
 
 use crate::common::{Folder, assert_has};
 

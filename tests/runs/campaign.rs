@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Stdio;
 
-use formats::campaign::{RunResult, Status, Summary};
+use campaign::{RunResult, Status, Summary};
 
 use crate::common::{Folder, Running, assert_has, wait_for};
 use crate::logs::server_after;

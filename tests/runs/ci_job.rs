@@ -172,7 +172,7 @@ fn plan_gives_github_its_matrix_and_a_night_without_shards_is_red() {
 }
 
 mod long {
-    use formats::campaign::{Status, Summary};
+    use campaign::{Status, Summary};
 
     use super::*;
 

@@ -5,8 +5,8 @@ use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
+use campaign::{Status, Summary};
 use flate2::read::MultiGzDecoder;
-use formats::campaign::{Status, Summary};
 
 use crate::common::{Folder, assert_has};
 use crate::tutorial;

@@ -1,11 +1,11 @@
 //! A failure that is added to the files of a valid run or crash test never leaves it green. This is the twin of `requirements`,
 //! which removes evidence. `nights` goes on from the verdict.
 
+use campaign::Known;
 use checker::RunOutcome::{Valid, Violation};
-use formats::campaign::Known;
-use formats::crash_test::Sweep;
-use formats::run::StoredVerdict;
+use judge::crash_test::Sweep;
 use judge::incident::{Incident, MOST_INCIDENTS, Standing};
+use judge::run::StoredVerdict;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 use serde_json::{Value, json};
@@ -288,7 +288,7 @@ fn frequent_panic_and_its_crash_hide_no_other_panic() {
 }
 
 mod long {
-    use formats::campaign::{Status, Summary};
+    use campaign::{Status, Summary};
     use judge::requirement::Requirement;
 
     use super::*;

@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use formats::campaign::{Status, Summary};
+use campaign::{Status, Summary};
 
 use crate::common::{Folder, Running, assert_has, wait_for};
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use formats::campaign::Summary;
+use campaign::Summary;
 use serde_json::Value;
 
 use crate::common::{Folder, assert_has};

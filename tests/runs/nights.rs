@@ -2,12 +2,12 @@
 
 use std::fs;
 
+use campaign::{Row, RunResult, Status, Summary};
 use checker::symptom::Symptom;
 use checker::{Anomaly, RunOutcome};
-use formats::campaign::{Row, RunResult, Status, Summary};
-use formats::run::StoredVerdict;
 use history::NodeId;
 use judge::incident::{Doubt, Excuse, Incident, Incidents, MOST_INCIDENTS, Standing};
+use judge::run::StoredVerdict;
 use proptest::prelude::*;
 use proptest::test_runner::{RngSeed, TestRunner};
 use serde_json::json;

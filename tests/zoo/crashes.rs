@@ -7,8 +7,8 @@ use std::fs;
 use std::process::Command;
 
 use checker::RunOutcome;
-use formats::crash_test::{CrashFinding, Cut, Stop, Sweep};
 use internal::crash::{Call, Crash, Survival};
+use judge::crash_test::{CrashFinding, Cut, Stop, Sweep};
 use judge::incident::{Doubt, Excuse, Standing};
 
 use crate::common::{Folder, assert_has, ended, has};

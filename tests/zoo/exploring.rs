@@ -1,6 +1,6 @@
 //! `campaign --explore` on another server, without root, namespaces and FUSE.
 
-use formats::campaign::{Status, Summary};
+use campaign::{Status, Summary};
 
 use crate::common::assert_has;
 use crate::machine::{Machine, PROXIES, Rights};

@@ -1,6 +1,6 @@
 //! A crash sweep as a cell of a campaign, and the commands that read its directory.
 
-use formats::campaign::{Status, Summary};
+use campaign::{Status, Summary};
 
 use crate::common::assert_has;
 use crate::machine::{Machine, Rights};

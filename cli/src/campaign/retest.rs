@@ -6,8 +6,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use ::campaign::{MOST_IN_VAIN, PlanHeader, PlannedRun, Rate, Row, Sought, Status};
 use anyhow::{Context, bail};
-use formats::campaign::{MOST_IN_VAIN, PlanHeader, PlannedRun, Rate, Row, Sought, Status};
 use harness::plan::{Arguments, Plan};
 use harness::{Progress, campaign, exit, perform, print};
 use internal::text::count;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use formats::campaign::{Figures, Row};
+use campaign::{Figures, Row};
 
 /// Smaller values count as this one, because zero has no logarithm.
 const LEAST: f64 = 1e-3;

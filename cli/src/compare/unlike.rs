@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use formats::campaign::Row;
+use campaign::Row;
 
 /// Options that choose the build or label the report.
 const OF_THE_BUILD: [&str; 2] = ["--mutant=", "--about="];

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use anyhow::{Context, ensure};
-use formats::campaign::{Baseline, MOST_PAIRS, PlannedRun, Purpose};
+use campaign::{Baseline, MOST_PAIRS, PlannedRun, Purpose};
 use nemesis::Kind;
 
 use super::cells::{Cells, PlannedCell};

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::str::FromStr;
 
 use anyhow::{bail, ensure};
+use campaign::Known;
 use clap::Args;
-use formats::campaign::Known;
 use jiff::civil::Date;
 use nemesis::Kind;
 use serde::de::Error;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use campaign::{Baseline, Cell, PlannedSweep, Purpose};
 use checker::Expect;
-use formats::campaign::{Baseline, Cell, PlannedSweep, Purpose};
 use history::{MissingFault, RunInfo};
 use nemesis::scripts::SHIPPED;
 use nemesis::{Kind, Nemesis};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use formats::campaign::PlanHeader;
+use campaign::PlanHeader;
 
 use super::plan::CampaignPlan;
 use crate::plan::arguments::Arguments;

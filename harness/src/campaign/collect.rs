@@ -4,18 +4,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use checker::assertions::covers;
-use checker::{Expect, RunOutcome, Verdict};
-use formats::campaign::{
+use campaign::{
     Cell, Figures, Fulfilment, Goal, IncidentSummary, PlanHeader, PlannedRun, Purpose, Row, RunCoverage,
     RunResult, SCHEMA, Status, Symptom,
 };
-use formats::crash_test::Sweep;
-use formats::run::StoredVerdict;
-use formats::run::stored::read_verdict;
+use checker::assertions::covers;
+use checker::{Expect, RunOutcome, Verdict};
 use history::RunPaths;
 use internal::lists::distinct;
+use judge::crash_test::Sweep;
 use judge::incident::{Incident, Standing};
+use judge::run::StoredVerdict;
+use judge::run::stored::read_verdict;
 use judge::run_health;
 use serde_json::Value;
 

@@ -14,7 +14,7 @@ use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use formats::campaign::{PlannedRun, RunResult};
+use campaign::{PlannedRun, RunResult};
 use parking_lot::Mutex;
 
 use super::changes;
@@ -201,7 +201,7 @@ pub(super) fn shard(path: &Path) -> anyhow::Result<Option<Shard>> {
 
 /// The results of a directory, in the order in which the runs ended.
 pub fn results(path: &Path) -> anyhow::Result<Vec<RunResult>> {
-    formats::campaign::stored::read_results(path).map_err(usage)
+    campaign::stored::read_results(path).map_err(usage)
 }
 
 /// Removes an incomplete last line, so that the next one begins on its own.

@@ -2,15 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use campaign::{IncidentSummary, Proofs};
 use checker::Anomaly;
 use checker::symptom::{self, Symptom};
-use formats::campaign::{IncidentSummary, Proofs};
-use formats::crash_test::Sweep;
-use formats::failure::Failure;
-use formats::run::StoredVerdict;
 use history::{History, Nanos, RunEntry, RunEvent, RunPaths, RunPhase, read_history, read_run_entries};
 use internal::lists::distinct;
+use judge::crash_test::Sweep;
+use judge::failure::Failure;
 use judge::incident::{Excuse, Incident, Standing};
+use judge::run::StoredVerdict;
 
 use super::collect::rounded;
 

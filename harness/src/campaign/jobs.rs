@@ -7,7 +7,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use formats::campaign::{PlannedRun, RunResult};
+use campaign::{PlannedRun, RunResult};
 use history::RunPaths;
 use machine::procfs;
 use machine::resources::{Resources, TreeUsage};

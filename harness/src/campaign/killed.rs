@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use ::judge::incident::Standing;
 use anyhow::Context;
+use campaign::{IncidentSummary, PlanHeader, PlannedRun, RunResult};
 use checker::symptom::Symptom;
 use checker::{Budget, Expect, RunOutcome};
-use formats::campaign::{IncidentSummary, PlanHeader, PlannedRun, RunResult};
 use history::RunPaths;
 use internal::lists::distinct;
 

@@ -3,7 +3,7 @@
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 
-use formats::campaign::{PlanHeader, PlannedRun, RunResult, Status, Symptom};
+use campaign::{PlanHeader, PlannedRun, RunResult, Status, Symptom};
 
 /// How many symptoms the line about a run names.
 const SHOWN_SYMPTOMS: usize = 10;

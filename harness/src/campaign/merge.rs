@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use formats::campaign::{PlanHeader, RunResult, Status, Summary, stored, summarize};
+use campaign::{PlanHeader, RunResult, Status, Summary, stored, summarize};
 use reports::campaign::{Answer, annotations, doubts, headline, limits, tested};
 use serde::Serialize;
 

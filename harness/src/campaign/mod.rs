@@ -8,7 +8,7 @@
 //! campaign. A result is appended to `results.jsonl` and flushed to disk before the next run starts. After a kill the campaign
 //! goes on with the runs that have none; a run that had ended by then is read from its directory instead of being repeated.
 //!
-//! `formats::campaign` has the formats of the files and makes the summary, which `reports::campaign` renders.
+//! `campaign` has the formats of the files and makes the summary, which `reports::campaign` renders.
 //! Start reading at [`plan`], then [`runner`].
 
 mod artifact;

@@ -14,7 +14,7 @@ mod tests;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use formats::campaign::{Approach, PlanHeader, PlannedRun, Row, deciding_runs};
+use campaign::{Approach, PlanHeader, PlannedRun, Row, deciding_runs};
 
 use super::baseline::measures_speed;
 use super::pairs::{self, Urgency};

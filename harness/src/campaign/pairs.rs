@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use formats::campaign::{ENOUGH_PAIRS, LEAST_PAIRS, PlanHeader, Row, Speed, Status};
+use campaign::{ENOUGH_PAIRS, LEAST_PAIRS, PlanHeader, Row, Speed, Status};
 
 use super::baseline::measures_speed;
 

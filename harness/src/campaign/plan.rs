@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use formats::campaign::{
+use campaign::{
     Earlier, Known, PlanHeader, PlannedRun, Purpose, REMEMBERED_DAYS, Row, RunResult, SCHEMA, Status,
     Summary, stored,
 };
@@ -306,8 +306,8 @@ fn failure(row: &Row, then: Date, date: Date) -> Option<Earlier> {
 
 #[cfg(test)]
 pub(crate) mod tests {
+    use campaign::{Cell, summarize};
     use checker::RunOutcome;
-    use formats::campaign::{Cell, summarize};
     use proptest::prelude::*;
 
     use super::*;

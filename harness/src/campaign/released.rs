@@ -8,8 +8,9 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use campaign::{Cell, PlannedRun, RunResult, summarize};
 use checker::RunOutcome;
-use formats::campaign::{Build, Cell, Change, PlannedRun, RunResult, summarize};
+use judge::build::{Build, Change};
 
 use super::blocks::Campaign;
 use super::cells::Cells;
@@ -34,7 +35,7 @@ fn lost_write(run: &PlannedRun) -> RunResult {
 
 /// What the next night makes of two runs of one build.
 fn change(before: &PlannedRun, after: &PlannedRun) -> Change {
-    let build = |run| Build { digest: "1".to_owned(), ..Build::of(run, &lost_write(run), "c0ffee") };
+    let build = |run| Build { digest: "1".to_owned(), ..lost_write(run).build(run, "c0ffee") };
     build(before).change(&build(after))
 }
 

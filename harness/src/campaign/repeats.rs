@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use formats::campaign::{Past, PlanHeader, PlannedRun, Row, RunSymptom};
+use campaign::{Past, PlanHeader, PlannedRun, Row, RunSymptom};
 
 /// One in so many runs is made although it is likely to repeat a bug. Another bug may hide behind the first.
 const REPEATS_ONE_IN: u32 = 7;

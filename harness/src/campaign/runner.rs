@@ -12,9 +12,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use campaign::{PlanHeader, PlannedRun, Row, RunResult, Status, summarize};
 use checker::{Expect, RunOutcome};
-use formats::campaign::{CampaignLink, PlanHeader, PlannedRun, Row, RunResult, Status, summarize};
 use internal::text::count;
+use judge::campaign_link::CampaignLink;
 use parking_lot::{Condvar, Mutex};
 use rustix::process::{Pid, Signal, kill_process};
 use strum::VariantArray;

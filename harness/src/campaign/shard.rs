@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use formats::campaign::PlannedRun;
+use campaign::PlannedRun;
 
 /// The part of a plan that one machine runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]

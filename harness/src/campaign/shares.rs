@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use formats::campaign::{PlanHeader, PlannedRun};
+use campaign::{PlanHeader, PlannedRun};
 
 use super::timing;
 
@@ -83,7 +83,7 @@ impl<'a> Shares<'a> {
 
 #[cfg(test)]
 mod tests {
-    use formats::campaign::{Approach, Step};
+    use campaign::{Approach, Step};
 
     use super::*;
     use crate::campaign::plan::CampaignPlan;

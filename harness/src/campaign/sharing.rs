@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
-use formats::campaign::{PlannedRun, Status, Summary, summarize};
+use campaign::{PlannedRun, Status, Summary, summarize};
 use targets::Node;
 
 use super::directory::{self, Directory, RESULTS};
@@ -106,8 +106,8 @@ pub(super) fn add_missing(summary: &mut Summary, plan: &CampaignPlan, shard: Sha
 mod tests {
     use std::time::Duration;
 
+    use campaign::{Exploration, RunCoverage, RunResult};
     use checker::RunOutcome;
-    use formats::campaign::{Exploration, RunCoverage, RunResult};
 
     use super::*;
     use crate::campaign::plan::tests::inputs;

@@ -9,7 +9,7 @@ use std::fs;
 use std::sync::LazyLock;
 
 use anyhow::ensure;
-use formats::campaign::{Bug, Past, PlanHeader, PlannedRun, RunResult, Summary};
+use campaign::{Bug, Past, PlanHeader, PlannedRun, RunResult, Summary};
 use internal::lists::distinct;
 use internal::text::REMOVED;
 use regex_lite::{Captures, Regex};
@@ -293,8 +293,8 @@ pub fn require_values(arguments: &[String]) -> anyhow::Result<()> {
 mod tests {
     use std::time::Duration;
 
+    use campaign::{IncidentSummary, Known, Status, Symptom, summarize};
     use checker::RunOutcome;
-    use formats::campaign::{IncidentSummary, Known, Status, Symptom, summarize};
 
     use super::*;
     use crate::campaign::collect;

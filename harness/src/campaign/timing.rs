@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use formats::campaign::{Approach, CrashTime, PlanHeader, PlannedRun, Row, RunResult, Speed};
+use campaign::{Approach, CrashTime, PlanHeader, PlannedRun, Row, RunResult, Speed};
 use workloads::Variation;
 
 use super::baseline;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use formats::campaign::FailedSamples;
+use campaign::FailedSamples;
 use history::{Caveat, Nanos};
 use workloads::bytes::{Data, Limits};
 

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use formats::crash_test::{Cut, FileDamage};
 use history::{Nanos, NodeId};
 use internal::crash::{Call, FileOperation, Survival};
 use internal::lists::Order;
+use judge::crash_test::{Cut, FileDamage};
 use machine::disk::recording::CrashState;
 
 use super::failure::Failure;

@@ -5,9 +5,9 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use formats::crash_test::{CrashFinding, Cut, Program, Stop};
 use history::{Event, HistoryWriter, NodeId, RunPaths};
 use internal::crash::{FileOperation, Survival};
+use judge::crash_test::{CrashFinding, Cut, Program, Stop};
 use judge::incident::{Doubt, Standing};
 use judge::seen::unseen_sync::UndoneSync;
 use machine::disk::tree;

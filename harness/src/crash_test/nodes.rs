@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use formats::crash_test::Stop;
 use history::NodeId;
 use internal::crash::Crash;
+use judge::crash_test::Stop;
 use machine::process::ProcessError;
 use tokio::time::{sleep, timeout};
 

@@ -7,9 +7,9 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use checker::Counts;
-use formats::crash_test::{Step, Stop};
 use history::{Event, EventKind, Nanos, RunEventWriter, RunPhase};
 use internal::text::count;
+use judge::crash_test::{Step, Stop};
 use machine::disk::recording::{DiskRecorder, Recording, without_numbers};
 use tempfile::TempDir;
 use tokio::time::timeout;

@@ -10,10 +10,10 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 
 use aho_corasick::{AhoCorasick, MatchKind};
-use formats::crash_test::Program;
 use history::NodeId;
 use internal::shell::{quoted, quoted_path};
 use internal::text::LEAST_SECRET_CHARS;
+use judge::crash_test::Program;
 use machine::disk::tree;
 use targets::Start;
 

@@ -6,11 +6,11 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Context;
-use formats::crash_test::{self, Step};
 use futures_util::future::join_all;
 use history::{Event, Nanos, NodeId, Role};
 use internal::lists::Order;
 use internal::text::count;
+use judge::crash_test::{self, Step};
 use machine::disk::recording::DiskRecorder;
 use nemesis::{Cluster, Operation};
 use tokio::time::sleep;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use checker::symptom::Symptom;
-use formats::crash_test::{CrashFinding, CrashTally, Sweep};
 use internal::crash::Crash;
 use internal::lists::Order;
 use internal::text::count;
+use judge::crash_test::{CrashFinding, CrashTally, Sweep};
 use judge::incident::{Doubt, Excuse, Incident, Incidents, Standing, UNDECIDED_CHECK};
 use judge::requirement::Requirement;
 use machine::disk::recording::Class;

@@ -2,9 +2,9 @@
 
 use std::collections::HashSet;
 
-use formats::origin::meets_outage;
 use history::{FaultPhase, Nanos, Note, Operations, Outcome, RunEvent, Topic};
 use internal::text::{count, shortened};
+use judge::origin::meets_outage;
 use workloads::commands::Commands;
 use workloads::commands::end::{NoContact, has_passed_no_test};
 

@@ -2,13 +2,13 @@
 
 use anyhow::ensure;
 use checker::{Anomaly, Claim, Coverage, Finding, RunOutcome, Verdict};
-use formats::crash_test::{CrashFinding, CrashTally, Sweep};
-use formats::run::stored::read_sweep;
 use history::{Operations, RunInfo, RunPaths, Topic, read_history};
 use internal::text::{count, grouped};
+use judge::crash_test::{CrashFinding, CrashTally, Sweep};
 use judge::incident::{Excuse, Incident, Incidents, Standing};
 use judge::requirement::{Requirement, Step};
 use judge::requirements::{shown_if, unless_any};
+use judge::run::stored::read_sweep;
 use judge::{Assessed, Decision};
 
 use super::{Recorded, RunVerdict};

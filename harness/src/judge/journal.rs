@@ -6,9 +6,9 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
 use checker::Finding;
-use formats::run::carries;
 use history::{Message, Nanos, Operations, open_input};
 use internal::text::{count, shortened};
+use judge::run::carries;
 use judge::run_health::show;
 use serde_json::Value;
 

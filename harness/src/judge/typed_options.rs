@@ -1,9 +1,9 @@
 //! Names the options that the user typed, and that did nothing or less than they ask. That changes no outcome.
 
-use formats::crash_test::Sweep;
 use history::{FaultPhase, Operations, RunEvent, RunPhase};
 use internal::situations::is_case;
 use internal::text::count;
+use judge::crash_test::Sweep;
 use workloads::Run;
 use workloads::kept::is_kept;
 

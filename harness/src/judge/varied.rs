@@ -1,8 +1,8 @@
 //! Says in a proof what its key and its values have stood for under `--vary`. The history has only small numbers.
 
 use checker::{Anomaly, Finding};
-use formats::run::stored::read_other;
 use history::{Operations, RunPaths};
+use judge::run::stored::read_other;
 use serde::{Deserialize, Serialize};
 use workloads::bytes::{Data, Sent};
 

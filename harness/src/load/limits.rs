@@ -5,7 +5,7 @@
 
 mod probe;
 
-use formats::campaign::FailedSamples;
+use campaign::FailedSamples;
 use history::Caveat;
 use internal::text::grouped;
 use workloads::Variation;

@@ -8,8 +8,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use formats::run::stored::read_other;
 use history::{Nanos, NodeId, RunPaths};
+use judge::run::stored::read_other;
 use serde::{Deserialize, Serialize};
 
 use crate::files;

@@ -3,8 +3,8 @@
 use std::cell::LazyCell;
 use std::path::PathBuf;
 
-use formats::run::StoredVerdict;
-use formats::run::stored::read_verdict;
+use ::judge::run::StoredVerdict;
+use ::judge::run::stored::read_verdict;
 use history::{NodeId, RunPaths};
 use internal::lists::distinct;
 use reports::merged::{LogFile, Sources};

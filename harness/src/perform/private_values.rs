@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
+use campaign::{PlanHeader, PlannedRun, RunResult, Summary};
 use checker::assertions::KIND_CHARS;
-use formats::campaign::{PlanHeader, PlannedRun, RunResult, Summary};
 use history::RunPaths;
 use internal::lists::{Order, distinct};
 use internal::text::{LEAST_SECRET_CHARS, REMOVED};

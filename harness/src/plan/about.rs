@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::env;
 use std::path::Path;
 
-use formats::campaign::CampaignLink;
+use judge::campaign_link::CampaignLink;
 
 /// What a run is told about its build and its campaign.
 #[derive(Debug, Clone, Default, PartialEq, clap::Args)]

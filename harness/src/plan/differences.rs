@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use formats::campaign::{Differences, RoleChange};
+use campaign::{Differences, RoleChange};
 use images::MountSource;
 use internal::lists::distinct;
 use machine::process::version_words;

@@ -1,7 +1,7 @@
 //! Which violations end a run or a crash test before its planned end.
 
 use checker::Expect;
-use formats::known::KnownKinds;
+use judge::known::KnownKinds;
 
 use super::Plan;
 

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use anyhow::{Context, anyhow};
-use formats::origin::{Origin, Promise};
 use history::{Caveat, RunInfo, RunPaths, ScheduledFault, UpgradeInfo};
 use internal::faults::DeclaredFaults;
 use internal::situations::is_case;
+use judge::origin::{Origin, Promise};
 use nemesis::Nemesis;
 use targets::{Target, by_role};
 use workloads::{Feature, evidence};
@@ -36,7 +36,7 @@ impl Plan {
         options.kept_keys = Some(self.kept_keys()).filter(|keys| *keys > 0);
 
         let info = RunInfo {
-            schema: formats::run::SCHEMA,
+            schema: judge::run::SCHEMA,
             target: target.to_string(),
             workload: self.workload.to_string(),
             claim: self
@@ -114,7 +114,7 @@ impl Plan {
 
     /// How its seed becomes faults.
     pub fn seed_version(&self) -> u32 {
-        formats::campaign::seed_version(!self.nemesis.is_empty(), self.sweep.is_some())
+        campaign::seed_version(!self.nemesis.is_empty(), self.sweep.is_some())
     }
 
     /// What the user has to know before the run and in its verdict.

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::ensure;
-use formats::scenarios::{Cause, PlannedSituation, Reason};
 use internal::lists::distinct;
+use judge::scenarios::{Cause, PlannedSituation, Reason};
 use nemesis::situations::{self, INTERRUPTED_RECOVERY, Obstacle, RECOVERY_STEP};
 use nemesis::{Kind, Nemesis, queue};
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
-use formats::campaign::Differences;
+use campaign::Differences;
 use history::{NodeId, Roles};
 use targets::system::is_description;
 use targets::{Executable, Node, Target, Transport, by_role};

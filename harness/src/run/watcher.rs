@@ -7,10 +7,10 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use ::judge::known::KnownKinds;
 use ::judge::run_health;
 use anyhow::Context;
 use checker::{Budget, CheckOutcome, Claim, Expect, RunOutcome, Spec, Verdict};
-use formats::known::KnownKinds;
 use history::assertions::{self, Entry, State};
 use history::{RunPaths, read_run_events};
 use workloads::bytes::Data;

@@ -1,15 +1,15 @@
 //! `run.json`: what was asked of a run, what was tested, and what the verdict needs besides the events.
 //!
-//! An empty entry is not written. [`formats::run::stored`] reads the file, so these types have only its present form.
+//! An empty entry is not written. [`judge::run::stored`] reads the file, so these types have only its present form.
 
 use std::collections::BTreeMap;
 use std::ops::Not;
 use std::path::PathBuf;
 
-use formats::origin::Origin;
-use formats::run::stored::read_record;
 use history::{Caveat, MissingFault, Note, RunInfo, RunPaths};
+use judge::origin::Origin;
 use judge::requirement::StepEnd;
+use judge::run::stored::read_record;
 use serde::{Deserialize, Serialize};
 use workloads::bytes::Limits;
 use workloads::commands::{AssertionMode, Commands};
@@ -65,7 +65,7 @@ pub struct Record {
 
     /// The samples that have lowered them without a refusal.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) failed_samples: Option<formats::campaign::FailedSamples>,
+    pub(crate) failed_samples: Option<campaign::FailedSamples>,
 
     /// The workload, if the description defines it.
     #[serde(skip_serializing_if = "Option::is_none")]

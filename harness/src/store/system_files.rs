@@ -119,7 +119,7 @@ impl SystemFiles {
         if now.is_ok_and(|now| now == self.target_files) {
             return self.target_file.clone();
         }
-        let folder = formats::run::stored::open_copies(self.copies(run), run.join(FOLDER));
+        let folder = judge::run::stored::open_copies(self.copies(run), run.join(FOLDER));
 
         // The copy is of no use without its private key.
         let is_withheld = |name: &PathBuf| {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use formats::campaign::{Known, RunSymptom, Standing, Summary, SymptomAge, Tolerance};
+use campaign::{Known, RunSymptom, Standing, Summary, SymptomAge, Tolerance};
 use internal::lists::Order;
 
 use super::known_entry::{KnownEntry, entry_for};

@@ -3,7 +3,7 @@
 //! GitHub shows 10 errors, 10 warnings and 10 notices of a step, and 50 annotations of a job, and drops the others without a
 //! message.
 
-use formats::campaign::{Gone, Status, Summary};
+use campaign::{Gone, Status, Summary};
 
 use super::entries::entries;
 use super::finding::{Finding, Topic, Words};

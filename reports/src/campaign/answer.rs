@@ -7,9 +7,7 @@ mod speed;
 pub(super) mod undecided;
 mod upgrade;
 
-use formats::campaign::{
-    Approach, Aspect, Comparison, Dimension, Purpose, Row, Speed, Standing, Status, Summary,
-};
+use campaign::{Approach, Aspect, Comparison, Dimension, Purpose, Row, Speed, Standing, Status, Summary};
 use internal::lists::distinct;
 use serde::Serialize;
 

@@ -1,6 +1,6 @@
 //! The commands with which git finds the commit that has brought a bug.
 
-use formats::campaign::{Bug, Summary};
+use campaign::{Bug, Summary};
 
 use super::finding::with_visible_characters;
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use formats::campaign::{RunSymptom, Status, Summary, Symptom, by_cell, group_by};
+use campaign::{RunSymptom, Status, Summary, Symptom, by_cell, group_by};
 use internal::lists::{Order, distinct};
 
 use super::finding::Finding;

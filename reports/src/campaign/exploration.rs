@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::campaign::{Dimension, FailedSamples, Row, Summary, Tried, steps_of};
+use campaign::{Dimension, FailedSamples, Row, Summary, Tried, steps_of};
 use internal::lists::Order;
 
 use crate::text::{joined, plural};

@@ -2,13 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use formats::campaign::{
-    Bug, Build, Gone, Known, ProofFact, Proofs, Row, RunSymptom, Status, Summary, Symptom, SymptomAge,
-};
-use formats::text::share;
+use campaign::{Bug, Gone, Known, ProofFact, Proofs, Row, RunSymptom, Status, Summary, Symptom, SymptomAge};
 use internal::lists::{Order, distinct};
 use internal::shell::quoted;
 use judge::run_health::NOT_STARTED;
+use judge::text::share;
 
 use super::answer::standing;
 use crate::text::{abridged, clip, commit, is_unprintable, joined, plural, prefixed};
@@ -299,7 +297,7 @@ fn proofs(occurrences: &[RunSymptom<'_>]) -> String {
 fn started_before(summary: &Summary, row: &Row) -> Option<String> {
     let result = row.result.as_ref().filter(|result| result.kind.as_deref() == Some(NOT_STARTED))?;
     let started = summary.plan.past.started.get(&row.planned.cell.target)?;
-    let build = Build::of(&row.planned, result, summary.plan.commit());
+    let build = result.build(&row.planned, summary.plan.commit());
     Some(started.compared_with(&build, Some(summary.plan.date)))
 }
 

@@ -8,7 +8,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
-use formats::campaign::{Comparison, Gone, Row, RunSymptom, Status, Summary, by_cell, group_by};
+use campaign::{Comparison, Gone, Row, RunSymptom, Status, Summary, by_cell, group_by};
 use history::MissingFault;
 use quick_junit::{NonSuccessKind, Property, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 

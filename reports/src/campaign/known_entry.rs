@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use campaign::{IncidentSummary, Known, PlanHeader, RunSymptom, Status, Summary, Symptom};
 use checker::assertions::covers;
 use checker::symptom::can_have_name;
-use formats::campaign::{IncidentSummary, Known, PlanHeader, RunSymptom, Status, Summary, Symptom};
 use jiff::ToSpan;
 
 use super::accepting;

@@ -3,8 +3,8 @@
 //! GitHub drops a job summary of more than 1 MiB per step, and rejects a comment of more than 65,536 characters. The text fits
 //! into both.
 
-use formats::campaign::{Gone, Row, RunSymptom, Status, Summary, SymptomAge};
-use formats::failure::MAX_LOG_LINES;
+use campaign::{Gone, Row, RunSymptom, Status, Summary, SymptomAge};
+use judge::failure::MAX_LOG_LINES;
 
 use super::entries::entries;
 use super::finding::{Finding, Topic, Words, age, repro, title};

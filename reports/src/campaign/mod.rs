@@ -1,6 +1,6 @@
 //! Campaigns: a summary becomes one page, one JUnit file and one Markdown text.
 //!
-//! [`formats::campaign`] has the input, and decides every status. Start reading at `finding` and `entries`, then `page/campaign.rs`.
+//! [`campaign`] has the input, and decides every status. Start reading at `finding` and `entries`, then `page/campaign.rs`.
 
 mod accepting;
 mod annotations;
@@ -20,7 +20,7 @@ pub use exploration::extent;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use formats::campaign::{Gap, Gone, Pass, PlannedRun, Status, Summary};
+use campaign::{Gap, Gone, Pass, PlannedRun, Status, Summary};
 use history::MissingFault;
 use internal::lists::distinct;
 

@@ -5,12 +5,12 @@ use std::path::{Component, Path};
 use std::slice;
 
 use checker::{Anomaly, Verdict};
-use formats::crash_test::{CrashFinding, Cut, Sweep};
-use formats::run::stored::read_finding_events;
 use history::{History, Nanos, NodeId, RunPaths, read_history};
 use internal::crash::Crash;
 use internal::lists::{Order, distinct};
+use judge::crash_test::{CrashFinding, Cut, Sweep};
 use judge::incident::{Doubt, Excuse, Standing};
+use judge::run::stored::read_finding_events;
 
 use super::stops;
 use crate::faults::Fault;

@@ -4,10 +4,10 @@
 
 use std::ops::Range;
 
-use formats::crash_test::Cut;
 use internal::crash::{Call, FileOperation, Survival};
 use internal::lists::{Order, best_places};
 use internal::text::count;
+use judge::crash_test::Cut;
 
 use crate::text::{abridged, grouped, joined, plural, prefixed};
 

@@ -1,6 +1,6 @@
 //! The reports of `shakedown crashes`.
 //!
-//! [`formats::crash_test`] is the stored format. `entry` adds what the folder of a finding contains, and `file_operations`
+//! [`judge::crash_test`] is the stored format. `entry` adds what the folder of a finding contains, and `file_operations`
 //! draws its cut. `plain` and `readme` write text; the page is `crate::page::crashes`.
 
 pub(crate) mod entry;
@@ -9,10 +9,10 @@ pub(crate) mod plain;
 mod readme;
 mod stops;
 
-use formats::campaign::SweepFigures;
-use formats::crash_test::Sweep;
 use history::RunPaths;
 use internal::crash::Crash;
+use judge::crash_test::Sweep;
+use judge::crash_test::SweepFigures;
 
 use crate::load::Run;
 use crate::text::{grouped, plural};

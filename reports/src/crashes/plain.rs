@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use checker::RunOutcome;
-use formats::crash_test::Sweep;
 use history::RunPaths;
 use internal::lists::distinct;
+use judge::crash_test::Sweep;
 use judge::incident::Standing;
 
 use super::entry::{self, Entry, Section};

@@ -1,7 +1,7 @@
 //! `README.txt` in the folder of a finding: a bug report for a maintainer of the server, who has neither
 //! shakedown nor the rest of the run directory.
 
-use formats::crash_test::{Cut, Program};
+use judge::crash_test::{Cut, Program};
 use judge::incident::{Doubt, Excuse, Standing};
 
 use super::entry::Entry;

@@ -2,8 +2,8 @@
 
 use checker::raft_trace::{self, Located, Step};
 use checker::{Anomaly, CheckOutcome, CheckResult};
-use formats::run::raft_traces;
 use history::{Nanos, NodeId, RunEvent, RunPaths};
+use judge::run::raft_traces;
 
 use crate::events::leaders;
 

@@ -4,9 +4,9 @@
 //! failure that lasts, the first one is the last that began before the trouble did. If that time is not known, all candidates are named, or none.
 
 use checker::verdict::LOST_WRITE;
-use formats::failure::{Event, NamedFault, Period};
 use history::{Nanos, NodeId, Operation, Outcome, RunEvent};
 use internal::lists::{Order, distinct};
+use judge::failure::{Event, NamedFault, Period};
 
 use super::NAME_CHARACTERS;
 use super::outage::Outage;

@@ -1,10 +1,10 @@
 //! The records of a crash test: one for each finding that is a violation or a doubt, and for each such failure without a finding.
 
-use formats::crash_test::{CrashFinding, Cut, FileDamage, Sweep};
-use formats::failure::{DamagedFile, Failure, LogLine};
 use history::RunPaths;
 use internal::crash::{Call, Survival};
 use internal::lists::Order;
+use judge::crash_test::{CrashFinding, Cut, FileDamage, Sweep};
+use judge::failure::{DamagedFile, Failure, LogLine};
 
 use super::cause::{self, Circumstances};
 use super::log::{LINE_CHARACTERS, SERVER_LINES};

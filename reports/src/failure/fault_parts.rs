@@ -2,9 +2,9 @@
 //!
 //! Both are parts of a fault whose name does not show them, and both are likelier causes of a loss than that fault itself.
 
-use formats::failure::{Event, Failure, Period};
 use history::{Caveat, Nanos, NodeId, RunEntry};
 use internal::lists::distinct;
+use judge::failure::{Event, Failure, Period};
 
 use super::NAME_CHARACTERS;
 use crate::faults::forced_stops;

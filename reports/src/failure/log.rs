@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
 use checker::symptom::name_of_line;
-use formats::failure::{Failure, LogLine, MAX_LOG_LINES};
 use history::{Nanos, NodeId, Operation, RunPaths};
 use internal::lists::Order;
+use judge::failure::{Failure, LogLine, MAX_LOG_LINES};
 
 use super::fault_parts::Migration;
 use crate::commands::Execution;

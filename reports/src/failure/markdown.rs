@@ -1,8 +1,8 @@
 //! The records of a run as Markdown, to be pasted into an issue. All that the system or the user wrote stays text.
 
-use formats::failure::{Failure, MAX_LOG_LINES};
 use history::Nanos;
 use internal::text::REMOVED;
+use judge::failure::{Failure, MAX_LOG_LINES};
 
 use super::plain;
 use crate::campaign::markdown::{block, with_code};
@@ -175,8 +175,8 @@ fn list(items: &[String]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use formats::failure::{LogLine, Period};
     use history::NodeId;
+    use judge::failure::{LogLine, Period};
 
     use super::*;
 

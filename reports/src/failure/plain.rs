@@ -1,8 +1,8 @@
 //! The parts of a record as lines of text, which the terminal, the page, JUnit and Markdown share.
 
-use formats::failure::{DamagedFile, Failure, LogLine, NamedFault, ProofOperation};
 use history::{Nanos, Outcome};
 use internal::lists::{Order, distinct};
+use judge::failure::{DamagedFile, Failure, LogLine, NamedFault, ProofOperation};
 
 use super::NAME_CHARACTERS;
 use crate::text::{decimals, joined, moment, plural, prefixed, shortened};

@@ -5,9 +5,9 @@ use std::collections::HashSet;
 use checker::symptom::Symptom;
 use checker::verdict::LOST_WRITE;
 use checker::{Anomaly, CheckOutcome, CheckResult, Claim, Verdict};
-use formats::failure::{Failure, MAX_PROOF_OPERATIONS, Period, ProofOperation};
 use history::{Operation, Outcome};
 use internal::lists::{Order, distinct};
+use judge::failure::{Failure, MAX_PROOF_OPERATIONS, Period, ProofOperation};
 use judge::run_health;
 
 use super::NAME_CHARACTERS;

@@ -2,14 +2,14 @@
 
 use std::collections::HashSet;
 
+use campaign::ProofFact;
 use checker::symptom::Symptom;
 use checker::{Anomaly, Sighting};
-use formats::campaign::ProofFact;
-use formats::failure::{Commands, Event, Failure, Period};
-use formats::text::fault_name;
 use history::{Nanos, Operation, RunPaths};
 use internal::lists::{Order, distinct};
+use judge::failure::{Commands, Event, Failure, Period};
 use judge::incident::{Doubt, Incident, Standing};
+use judge::text::fault_name;
 
 use super::cause::{self, Circumstances};
 use super::fault_parts::{self, Migration};

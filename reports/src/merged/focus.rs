@@ -7,9 +7,9 @@ use std::collections::HashMap;
 use std::path::Path;
 
 use checker::Anomaly;
-use formats::failure::Failure;
 use history::Nanos;
 use internal::lists::{Order, best_places, distinct, merge_ranges};
+use judge::failure::Failure;
 
 use super::lines::{EXPLANATION_CHARACTERS, Record, anomaly_text};
 use super::node_log::Line;

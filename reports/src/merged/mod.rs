@@ -16,10 +16,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use checker::{Anomaly, CheckResult};
-use formats::crash_test::Sweep;
-use formats::failure::Failure;
-use formats::run::stored::{read_record, read_verdict};
 use history::{Nanos, Operations, RunEntry, RunEvent, RunInfo, RunPaths, read_history, read_run_entries};
+use judge::crash_test::Sweep;
+use judge::failure::Failure;
+use judge::run::stored::{read_record, read_verdict};
 use serde::Deserialize;
 
 use crate::ReportError;
@@ -224,7 +224,7 @@ pub(crate) fn logs_around(dir: impl AsRef<Path>, failure: &str) -> String {
 }
 
 /// The command that shows the logs around a doubt. `None` if the run has no time for it.
-pub(crate) fn logs_of_doubt(dir: impl AsRef<Path>, failure: &formats::failure::Failure) -> Option<String> {
+pub(crate) fn logs_of_doubt(dir: impl AsRef<Path>, failure: &judge::failure::Failure) -> Option<String> {
     (failure.standing.is_doubt() && failure.period.is_some()).then(|| logs_around(dir, &failure.symptom.kind))
 }
 

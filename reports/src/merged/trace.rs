@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use checker::Anomaly;
-use formats::text::fault_name;
 use history::{Nanos, Outcome, RunEvent};
 use internal::lists::{Order, distinct};
+use judge::text::fault_name;
 use serde_json::json;
 
 use super::node_log::{self, NodeLog};

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use askama::Template;
-use formats::campaign::{Cell, Gone, Known, Night, Row, Status, Summary, SweepFigures, Tried, group_by};
-use formats::text::share;
+use campaign::{Cell, Gone, Known, Night, Row, Status, Summary, Tried, group_by};
 use internal::lists::{Order, distinct};
+use judge::crash_test::SweepFigures;
 use judge::run_health::NOT_STARTED;
+use judge::text::share;
 
 use super::Page;
 use super::context::{self, Fact, about};

@@ -5,9 +5,9 @@ use std::fs;
 
 use checker::availability::longest_gap_with_majority;
 use checker::{Counts, RunOutcome};
-use formats::campaign::CampaignLink;
-use formats::crash_test::Sweep;
 use history::{Nanos, RunInfo, RunPaths};
+use judge::campaign_link::CampaignLink;
+use judge::crash_test::Sweep;
 
 use crate::commands;
 use crate::latency::millis;
@@ -72,9 +72,7 @@ pub(super) fn options(run: &Run, metrics: &Metrics) -> Vec<Fact> {
         Fact::new("Load", load(run, metrics)),
     ];
     facts.extend(info.net.as_ref().map(|net| Fact::new("Network", net)));
-    facts.extend(
-        formats::run::excused_exits(&run.entries).map(|exits| Fact::new("Excused by restart", exits)),
-    );
+    facts.extend(judge::run::excused_exits(&run.entries).map(|exits| Fact::new("Excused by restart", exits)));
     facts
 }
 

@@ -2,10 +2,10 @@
 
 use askama::Template;
 use checker::RunOutcome;
-use formats::crash_test::Sweep;
 use history::RunPaths;
 use internal::crash::{FileOperation, Survival};
 use internal::lists::distinct;
+use judge::crash_test::Sweep;
 use judge::incident::Standing;
 
 use super::Page;

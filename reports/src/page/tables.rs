@@ -6,9 +6,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use checker::{CheckOutcome, Counts, FaultTally, Verdict};
-use formats::text::fault_name;
 use history::{FaultPhase, Nanos, RunEntry};
 use internal::lists::Order;
+use judge::text::fault_name;
 
 use crate::events::{describe, describe_entry, incident};
 use crate::faults::{Fault, IDLE, Role};

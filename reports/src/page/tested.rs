@@ -1,8 +1,8 @@
 //! What a valid run has and has not tested. It takes the place of a proof on the first screen.
 
 use checker::Counts;
-use formats::origin::meets_outage;
 use history::Topic;
+use judge::origin::meets_outage;
 use judge::requirement::Requirement;
 
 use crate::load::Run;

@@ -5,8 +5,8 @@
 
 use std::collections::HashMap;
 
-use formats::text::fault_name;
 use history::Nanos;
+use judge::text::fault_name;
 use plotters::coord::Shift;
 use plotters::coord::ranged1d::{AsRangedCoord, ValueFormatter};
 use plotters::coord::types::RangedCoordf64;

@@ -4,10 +4,10 @@
 //! section. Another row shows when the lost writes had been acknowledged.
 
 use checker::{Affected, Anomaly};
-use formats::text::fault_name;
 use history::{Nanos, NodeId, RunEvent, RunPhase};
 use internal::lists::{Order, distinct};
 use internal::situations::is_case;
+use judge::text::fault_name;
 
 use crate::events::{incident, leaders};
 use crate::faults::{Fault, Role};

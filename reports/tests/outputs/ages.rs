@@ -1,7 +1,7 @@
 //! Each symptom has its own age, its own counts and its own retest, whatever appears beside it.
 
+use campaign::{Fulfilment, Gone, Known, Rate, RunResult, Status, Summary, Symptom};
 use expect_test::expect;
-use formats::campaign::{Fulfilment, Gone, Known, Rate, RunResult, Status, Summary, Symptom};
 use reports::campaign::{answer, headline, render};
 
 use crate::excuses::End::{Broken, Lost, LostAndCrash, Low, NotRun, NotStarted, Passed};

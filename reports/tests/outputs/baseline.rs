@@ -1,10 +1,10 @@
 //! The answer of campaigns with a baseline, for builds whose bugs and speeds are known.
 
-use expect_test::expect;
-use formats::campaign::{
+use campaign::{
     Baseline, Cell, Figures, FunctionFigures, IncidentSummary, Measure, PlanHeader, PlannedRun, Proofs,
     Purpose, RoleChange, RunResult, Standing, Status, Summary, Symptom, summarize,
 };
+use expect_test::expect;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 use reports::campaign::{answer, render};

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 
+use campaign::stored::open_summary;
+use campaign::{
+    Cell, Earlier, Gone, IncidentSummary, Known, PlanHeader, PlannedRun, RunResult, Status, Summary, Symptom,
+    summarize,
+};
 use checker::RunOutcome;
 use expect_test::expect;
-use formats::campaign::stored::open_summary;
-use formats::campaign::{
-    Build, Cell, Earlier, Gone, IncidentSummary, Known, PlanHeader, PlannedRun, RunResult, Started, Status,
-    Summary, Symptom, summarize,
-};
-use formats::failure::{Failure, LogLine, ProofOperation};
 use history::{Nanos, Outcome};
 use jiff::ToSpan;
 use jiff::civil::{Date, date};
+use judge::build::Build;
+use judge::campaign_link::Started;
+use judge::failure::{Failure, LogLine, ProofOperation};
 use judge::run_health::NOT_STARTED;
 use proptest::prelude::*;
 use reports::campaign::{annotations, headline, render};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use checker::RunOutcome;
-use formats::campaign::{
+use campaign::{
     Aspect, Baseline, Cell, Dimension, Earlier, Exploration, Fulfilment, IncidentSummary, Known, PlanHeader,
     PlannedRun, Purpose, RunCoverage, RunResult, RunSymptom, Status, Summary, Symptom, summarize,
 };
+use checker::RunOutcome;
 use judge::incident::Doubt;
 use judge::run_health::NOT_STARTED;
 use proptest::prelude::*;
@@ -123,7 +123,7 @@ impl Setting {
         };
         let row = |planned: PlannedRun, result: RunResult| {
             let status = Status::of(&header, &planned, Some(&result));
-            formats::campaign::Row { planned, status, flaky: false, result: Some(result) }
+            campaign::Row { planned, status, flaky: false, result: Some(result) }
         };
 
         let mut rows = Vec::from_iter(planned.iter().filter_map(|run| Some(row(run.clone(), result(run)?))));

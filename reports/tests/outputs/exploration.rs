@@ -1,11 +1,11 @@
 //! The summary of a campaign that explores: its coverage, and one entry for each bug.
 
-use checker::RunOutcome;
-use expect_test::expect;
-use formats::campaign::{
+use campaign::{
     Approach, Aspect, Cell, Dimension, Exploration, Known, Past, PlanHeader, PlannedRun, RunCoverage,
     RunResult, Step, Summary, Tries, summarize,
 };
+use checker::RunOutcome;
+use expect_test::expect;
 use reports::campaign::{extent, headline, limits, render};
 
 use crate::campaigns::campaign;

@@ -1,6 +1,6 @@
 //! Summaries as the door reads them from format 1.
 
-use formats::campaign::{Summary, stored};
+use campaign::{Summary, stored};
 
 /// Opens a summary as one of format 1, in which a name without a `short_name` beside it is a shortened one.
 pub(crate) fn as_released(summary: &Summary, change: impl FnOnce(&mut serde_json::Value)) -> Summary {

@@ -1,13 +1,13 @@
 //! Failed tests and doubts in a campaign: which entries cover them, what the record makes of them, and how they are shown.
 
-use checker::RunOutcome;
-use checker::assertions::anomaly_kind;
-use expect_test::expect;
-use formats::campaign::stored::open_summary;
-use formats::campaign::{
+use campaign::stored::open_summary;
+use campaign::{
     Fulfilment, IncidentSummary, Known, PlanHeader, PlannedRun, RunResult, Status, Summary, Symptom,
     summarize,
 };
+use checker::RunOutcome;
+use checker::assertions::anomaly_kind;
+use expect_test::expect;
 use history::NodeId;
 use jiff::civil::date;
 use judge::incident::Doubt;
@@ -332,7 +332,7 @@ fn crashed_in_format_2(name: &str, explanation: &str) -> Summary {
 
     let mut stored = serde_json::to_value(night(None, &[], &[result])).unwrap();
     stored["schema"] = 2.into();
-    formats::campaign::stored::open_summary(&stored.to_string()).unwrap()
+    campaign::stored::open_summary(&stored.to_string()).unwrap()
 }
 
 #[test]

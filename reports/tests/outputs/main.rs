@@ -17,7 +17,7 @@ mod seed_versions;
 mod snapshot;
 
 /// The numbers of new, ongoing and fixed bugs.
-fn news(summary: &formats::campaign::Summary) -> [usize; 3] {
+fn news(summary: &::campaign::Summary) -> [usize; 3] {
     let answer = reports::campaign::Answer::of(summary);
     [answer.new_bugs, answer.ongoing_bugs, answer.fixed_bugs]
 }

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use checker::RunOutcome;
-use formats::campaign::{
+use campaign::{
     Cell, Gone, IncidentSummary, Known, PlanHeader, PlannedRun, RunResult, RunSymptom, Status, Summary,
     Symptom, summarize,
 };
+use checker::RunOutcome;
 use proptest::prelude::*;
 use reports::campaign::{headline, render};
 

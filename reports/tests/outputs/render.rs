@@ -548,7 +548,7 @@ impl TestRun {
     }
 
     fn verdict(&self) -> Verdict {
-        formats::run::stored::read_verdict(&self.dir).unwrap()
+        judge::run::stored::read_verdict(&self.dir).unwrap()
     }
 
     /// The names and contents of all generated files.

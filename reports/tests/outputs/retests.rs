@@ -1,10 +1,10 @@
 //! Series of nights with retests, of a system whose bug appears at a known rate.
 
-use checker::RunOutcome;
-use formats::campaign::{
+use campaign::{
     Cell, Gone, IncidentSummary, PlanHeader, PlannedRun, ProofFact, Proofs, RunResult, Summary, Symptom,
     summarize,
 };
+use checker::RunOutcome;
 use proptest::prelude::*;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 use reports::campaign::render;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use campaign::{Bug, Cell, Gone, PlanHeader, PlannedRun, RunResult, Summary, summarize};
 use expect_test::expect;
-use formats::campaign::{Bug, Cell, Gone, PlanHeader, PlannedRun, RunResult, Summary, summarize};
 use reports::campaign::{limits, render};
 use serde_json::json;
 

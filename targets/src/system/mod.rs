@@ -168,7 +168,7 @@ impl System {
     fn checked(source: &DescriptionFile<'_>) -> Result<Self, TextError> {
         let mut table = file::parse(source.text)?;
         if source.choice.is_stored || source.choice.only_starts_nodes {
-            table = formats::run::stored::open_description(table);
+            table = judge::run::stored::open_description(table);
         }
         crashes::refuse_scratch(&table)?;
 

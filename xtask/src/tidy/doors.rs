@@ -9,13 +9,13 @@ use anyhow::anyhow;
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 /// Each is a file with `.rs`, and the folder of that name.
-const DOORS: [&str; 2] = ["formats/src/run/stored", "formats/src/campaign/stored"];
+const DOORS: [&str; 2] = ["judge/src/run/stored", "campaign/src/stored"];
 /// The public library converts the events that it reads in one private module, and these files declare and call it.
 const OF_HISTORY: (&str, [&str; 2]) =
     ("history/src/legacy.rs", ["history/src/lib.rs", "history/src/file.rs"]);
 
 /// The crates that can name the types of stored files.
-const READERS: [&str; 4] = ["formats", "reports", "harness", "cli"];
+const READERS: [&str; 5] = ["judge", "campaign", "reports", "harness", "cli"];
 /// The crates whose types are parts of those files.
 const LIBRARIES: [&str; 4] = ["internal", "history", "checker", "workloads"];
 /// Here a version is that of a value, of a node or of another program.
@@ -124,7 +124,7 @@ fn source(name: &str, text: &str) -> anyhow::Result<Vec<String>> {
     }
     found.extend(phrases(name, text).iter().map(|phrase| format!("speaks of \"{phrase}\"")));
 
-    let advice = "only the doors in formats/src/*/stored know stored forms (see CONTRIBUTING.md)";
+    let advice = "only the doors in judge/src/run/stored and campaign/src/stored know stored forms (see CONTRIBUTING.md)";
     complaints.extend(found.iter().map(|what| format!("{what}; {advice}")));
     Ok(complaints)
 }
@@ -275,7 +275,7 @@ mod tests {
             ("use history::legacy;", "\"legacy\""),
         ] {
             assert!(complaints(OUTSIDE, text).contains(expected), "{text}");
-            assert_eq!(complaints("formats/src/run/stored/record.rs", text), "");
+            assert_eq!(complaints("judge/src/run/stored/record.rs", text), "");
             assert_eq!(complaints(OUTSIDE, &format!("#[cfg(test)]\nmod tests {{ {text} }}")), "");
         }
     }
@@ -290,8 +290,8 @@ mod tests {
 
     #[test]
     fn door_offers_only_functions_that_open_or_read() {
-        let top = "formats/src/campaign/stored.rs";
-        let inner = "formats/src/campaign/stored/bugs.rs";
+        let top = "campaign/src/stored.rs";
+        let inner = "campaign/src/stored/bugs.rs";
 
         assert!(complaints(top, "impl Past { pub(super) fn migrate() {} }").contains("`migrate`"));
         assert!(complaints(inner, "pub(crate) fn migrate() {}").contains("`migrate`"));

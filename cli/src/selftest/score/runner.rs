@@ -206,7 +206,7 @@ fn run_folders(folder: &Path) -> Vec<PathBuf> {
 }
 
 fn scored(case: &Case, paths: &RunPaths) -> anyhow::Result<Scored> {
-    let verdict: Verdict = formats::run::stored::read_verdict(paths)?;
+    let verdict: Verdict = ::judge::run::stored::read_verdict(paths)?;
     let failed = verdict.checks.iter().filter(|check| check.outcome == CheckOutcome::Violation);
     let mut checks: Vec<String> = failed.map(|check| check.name.clone()).collect();
     checks.dedup();
@@ -234,7 +234,7 @@ fn scored(case: &Case, paths: &RunPaths) -> anyhow::Result<Scored> {
     }
 
     let is_unmodified = is_single_run && case.server.target.is_none() && case.server.mutant.is_none();
-    let traces = is_unmodified.then(|| situations(&formats::run::raft_traces(paths, &record.info.nodes)));
+    let traces = is_unmodified.then(|| situations(&::judge::run::raft_traces(paths, &record.info.nodes)));
     let counted = traces.transpose().context("cannot read the traces")?.into_iter().flatten();
     Ok(Scored {
         case: case.clone(),

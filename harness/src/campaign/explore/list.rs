@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use formats::campaign::{Approach, ListRecord, Tries};
+use campaign::{Approach, ListRecord, Tries};
 use internal::lists::Order;
 
 use super::space::Space;

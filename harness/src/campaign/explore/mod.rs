@@ -15,7 +15,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use formats::campaign::{Approach, Cell, Exploration, ListRecord, PlannedRun, Step, Summary};
+use campaign::{Approach, Cell, Exploration, ListRecord, PlannedRun, Step, Summary};
 use internal::lists::Order;
 use nemesis::situations::POSITIONS;
 

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use formats::campaign::{ListRecord, Tries};
+use campaign::{ListRecord, Tries};
 use history::{FaultPhase, RunEvent, ScheduledFault};
 use internal::situations::{PREFIX, is_case};
 use nemesis::situations::POSITIONS;

@@ -5,11 +5,11 @@
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
+use campaign::{Approach, Aspect, Dimension};
 use checker::Expect;
-use formats::campaign::{Approach, Aspect, Dimension};
-use formats::scenarios::Cause;
 use history::MissingFault;
 use internal::lists::distinct;
+use judge::scenarios::Cause;
 use nemesis::situations::{INTERRUPTED_RECOVERY, RECOVERY_STEP, SECOND_HAND, Situation, usual_duration};
 use nemesis::{Kind, Nemesis};
 use strum::VariantArray;

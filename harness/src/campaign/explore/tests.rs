@@ -2,9 +2,9 @@
 
 mod record;
 
+use campaign::{Dimension, PlanHeader, RunResult, summarize};
 use checker::RunOutcome;
 use expect_test::expect;
-use formats::campaign::{Dimension, PlanHeader, RunResult, summarize};
 
 use super::*;
 use crate::campaign::cells::Cells;

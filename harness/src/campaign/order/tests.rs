@@ -1,10 +1,10 @@
 //! Simulated campaigns with a baseline, in which every run takes a fixed time.
 
-use checker::RunOutcome;
-use expect_test::expect;
-use formats::campaign::{
+use campaign::{
     Approach, Baseline, Exploration, Figures, Measure, Purpose, RunResult, Status, Step, summarize,
 };
+use checker::RunOutcome;
+use expect_test::expect;
 
 use super::*;
 use crate::campaign::collect;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use formats::origin::LoggedException;
 use history::Nanos;
 use internal::lists::Order;
+use judge::origin::LoggedException;
 use regex_lite::Regex;
 
 /// Each line with an exception has one of these parts.

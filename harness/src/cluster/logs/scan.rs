@@ -6,8 +6,8 @@
 use std::fs::File;
 use std::io::{self, BufReader};
 
-use formats::origin::LoggedException;
 use history::Nanos;
+use judge::origin::LoggedException;
 use machine::process::KeptLog;
 use memchr::{memchr, memchr_iter, memrchr};
 

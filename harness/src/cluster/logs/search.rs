@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use formats::origin::LoggedException;
 use history::{Caveat, LineSort, Nanos, NodeId, RunEvent, RunPaths};
+use judge::origin::LoggedException;
 use machine::process::{KeptLog, ProcessError, Processes};
 use machine::procfs::Identity;
 use parking_lot::Mutex;

@@ -1,6 +1,6 @@
 //! A known failure never makes the result of a run better, and changes no other symptom.
 
-use formats::campaign::{Approach, Cell, Known, PlanHeader, PlannedRun, RunResult, Status, Step, Symptom};
+use campaign::{Approach, Cell, Known, PlanHeader, PlannedRun, RunResult, Status, Step, Symptom};
 use history::RunPaths;
 use proptest::prelude::*;
 

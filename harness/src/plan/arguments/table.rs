@@ -6,8 +6,8 @@
 use std::path::PathBuf;
 
 use anyhow::bail;
-use formats::campaign::CampaignLink;
 use internal::shell::quoted;
+use judge::campaign_link::CampaignLink;
 use targets::access::AddressList;
 
 use self::Scope::{Commands, Operations, RunOnly, RunSize, StartedNodes};

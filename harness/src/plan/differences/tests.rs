@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
-use formats::campaign::{Differences, RoleChange};
+use campaign::{Differences, RoleChange};
 use tempfile::TempDir;
 
 use crate::files;

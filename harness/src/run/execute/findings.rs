@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use formats::hits::{HitRow, Hits};
 use history::{Caveat, FaultPhase, Nanos, RunEvent, Topic, read_run_events};
 use internal::lists::Order;
+use judge::hits::{HitRow, Hits};
 use judge::requirement::{Step, StepEnd};
 use nemesis::HitCounts;
 use targets::ClientFinding;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use checker::symptom::{MIGRATION_FAILED, REFUSED_FUNCTION};
-use formats::campaign::{
+use campaign::{
     Comparison, LEVEL_PERCENT, Rate, Repeats, RunSymptom, Standing, Summary, Symptom, SymptomAge, Tolerance,
 };
+use checker::symptom::{MIGRATION_FAILED, REFUSED_FUNCTION};
 use internal::lists::{Order, distinct};
 use judge::run_health::NOT_STARTED;
 

@@ -1,6 +1,6 @@
 //! The result of a campaign in one line: its bugs, compared with the campaign before, and its runs.
 
-use formats::campaign::{Gone, Status, Summary};
+use campaign::{Gone, Status, Summary};
 use strum::VariantArray;
 
 use super::quotes::{beginning, sentences};

@@ -1,8 +1,6 @@
 //! What the answer says of the speed.
 
-use formats::campaign::{
-    Comparison, LEAST_PAIRS, Measure, Ratios, Speed, Status, Summary, Trend, budget_for_speed,
-};
+use campaign::{Comparison, LEAST_PAIRS, Measure, Ratios, Speed, Status, Summary, Trend, budget_for_speed};
 
 use super::listed;
 use crate::text::{joined, plural};

@@ -4,7 +4,7 @@
 
 use std::sync::LazyLock;
 
-use formats::campaign::{
+use campaign::{
     Comparison, Dimension, Gap, IncidentSummary, MOST_PAIRS, Purpose, Row, Speed, Standing, Status, Summary,
     SymptomAge,
 };

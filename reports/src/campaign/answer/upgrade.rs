@@ -1,7 +1,7 @@
 //! What the answer says of the upgrade.
 
+use campaign::{Baseline, Fulfilment, Purpose, Row, RunSymptom, Status, Summary};
 use checker::symptom::{MIGRATION_FAILED, REFUSED_FUNCTION};
-use formats::campaign::{Baseline, Fulfilment, Purpose, Row, RunSymptom, Status, Summary};
 
 use super::quotes::{beginning, evidence, sentences};
 use crate::text::{joined, plural};

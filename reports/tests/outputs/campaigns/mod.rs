@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use campaign::{Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA, Status};
 use checker::RunOutcome;
-use formats::campaign::{
-    Cell, Earlier, Figures, Known, Night, PlanHeader, PlannedRun, RunResult, SCHEMA, Status,
-};
 
 const TARGETS: [&str; 2] = ["etcd", "raft"];
 const WORKLOADS: [&str; 5] = ["register", "set", "list-append", "bank", "unique-ids"];

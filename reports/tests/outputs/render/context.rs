@@ -82,7 +82,7 @@ fn check_trace(run: &TestRun, lines: &[&str]) -> Finding {
         Err(_) => format!(r#"{{"event":{line}}}"#),
     };
     write(run, "nodes/n1/trace.jsonl", &Vec::from_iter(lines.iter().map(line)));
-    raft_trace(&formats::run::raft_traces(&run.dir, &[NodeId::numbered(1)]), false).unwrap()
+    raft_trace(&judge::run::raft_traces(&run.dir, &[NodeId::numbered(1)]), false).unwrap()
 }
 
 const BEGIN: &str = r#""begin","term":1,"vote":null,"base":[0,0],"entries":[]"#;

@@ -1,6 +1,6 @@
 //! What a night records of the list, and what the next night and shards draw from it.
 
-use formats::campaign::{RunCoverage, Tries};
+use campaign::{RunCoverage, Tries};
 use history::{FaultPhase, Nanos, RunEvent};
 
 use super::*;
