@@ -17,6 +17,7 @@ pub(crate) mod overhead;
 mod pause;
 pub(crate) mod probes;
 mod responses;
+mod retired_keys;
 pub(crate) mod served;
 mod session;
 mod speed;

@@ -38,6 +38,7 @@ mod situations;
 mod sweep;
 mod typed;
 pub(crate) mod upgrade;
+pub(crate) mod upgrade_commands;
 mod upgrade_course;
 pub(crate) mod variations;
 pub(crate) mod version;

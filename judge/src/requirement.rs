@@ -60,7 +60,12 @@ pub enum Requirement {
         recovery_ms: u64,
         /// The functions that only read.
         readers: Vec<String>,
+        /// The commands that only the baseline has are not among these. Empty for all functions.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        only: Vec<String>,
     },
+    /// After the upgrade, the new build reads data that the baseline has acknowledged.
+    OldData,
     Healing,
     Recovery,
     /// So many executions of these commands begin after the last heal, and succeed.
@@ -214,6 +219,7 @@ impl fmt::Display for Requirement {
             Self::Failover => f.write_str("another node leads after a fault"),
             Self::Session => f.write_str("a session is served before and after a fault"),
             Self::ServedAfterUpgrade { .. } => f.write_str("each function succeeds after the upgrade"),
+            Self::OldData => f.write_str("the new build reads data that the baseline wrote"),
             Self::Healing => f.write_str("every fault is healed"),
             Self::Recovery => f.write_str("the system serves after the load"),
             Self::Command { names, executions: ..=1 } => {

@@ -13,6 +13,7 @@ use history::{FaultPhase, Nanos, Note, Operations, RunEvent, Topic};
 use crate::Assessed;
 use crate::requirement::{Requirement, StepEnd};
 use crate::seen::upgrade;
+pub use crate::seen::upgrade::completed as completed_upgrade;
 
 /// The results of a requirement, if history, events and the ends of steps decide it. `None` if it needs the workload or the
 /// checks. `remarks` gets those for a valid verdict.
@@ -54,7 +55,13 @@ pub fn results(
             unless_any(ends.flat_map(|end| end.problems.clone()), requirement)
         }
         Workload | CrashStates { .. } | Confirmation | Unknown => shown_if(false),
-        Results | Command { .. } | CommandsEnd | CommandMeetsFault | Check { .. } | Terms { .. } => {
+        Results
+        | OldData
+        | Command { .. }
+        | CommandsEnd
+        | CommandMeetsFault
+        | Check { .. }
+        | Terms { .. } => {
             return None;
         }
     })
@@ -69,15 +76,7 @@ pub fn of_faults(
     let cause = match requirement {
         Requirement::Failover => failover::missing(events),
         Requirement::Session => sessions::short_sessions(operations, events),
-        Requirement::ServedAfterUpgrade { recovery_ms, readers } => {
-            return upgrade::assessed(
-                requirement,
-                Nanos::from_millis(*recovery_ms),
-                readers,
-                operations,
-                events,
-            );
-        }
+        Requirement::ServedAfterUpgrade { .. } => return upgrade::assessed(requirement, operations, events),
         Requirement::Outage { fault, length_ms, chosen_nodes } => {
             match outage::course(fault, Nanos::from_millis(*length_ms), events) {
                 // It comes only once.

@@ -78,3 +78,87 @@ fn role_of_one_build_starts_or_stops_at_the_upgrade() {
     let upgrade = "+cache1 -kv1 +kv1 +mailer1 -legacy1";
     assert_has(&changes, &[&format!("{upgrade} +legacy1 -kv1 +kv1 -mailer1 -cache1 {upgrade}")]);
 }
+
+const TESTS: &str = "run kv.toml --time-limit 2s --extend 60s --seed 1 --faults none --baseline old/kv.toml";
+
+/// Each build has a path that the other one refuses, and a test that asks for it. `final` reads the first item of the tests.
+fn with_tests(keys: &str) -> Folder {
+    let dir = checkouts("nodes = 1", "nodes = 1");
+    for (folder, own, other) in [("old/", "old", "new"), ("", "new", "old")] {
+        let store = dir.read(&format!("{folder}store.py"));
+        let refusal = format!(
+            "def do_PUT(self):\n        if self.path.startswith('/{other}'): return self.respond(410, '')"
+        );
+        dir.write(&format!("{folder}store.py"), &store.replace("def do_PUT(self):", &refusal));
+
+        let test = format!(
+            "import os, sys, urllib.request as http
+base, stored = 'http://' + os.environ['SHAKEDOWN_ADDRESSES'], os.environ['SHAKEDOWN_STATE'] + '/stored'
+if sys.argv[1:]: sys.exit(http.urlopen(base + open(stored).readline().strip()).read() != b'1')
+path = '/{own}' + os.environ['SHAKEDOWN_SEED']
+http.urlopen(http.Request(base + path, b'1', method='PUT'))
+print(path, file=open(stored, 'a'))
+"
+        );
+        dir.write(&format!("{folder}test.py"), &test);
+
+        let description = dir.read(&format!("{folder}kv.toml"));
+        let workload = format!("[workload.suite]\nrun = ['python3', 'test.py']\n{keys}");
+        dir.write(&format!("{folder}kv.toml"), &format!("{description}\n{workload}\n"));
+    }
+    dir
+}
+
+const FINAL: &str = "final = ['python3', 'test.py', 'final']";
+
+#[test]
+fn each_build_gets_the_tests_of_its_own_checkout() {
+    let dir = with_tests(FINAL);
+    dir.run(0, &format!("{TESTS} --workload suite"));
+
+    let stored = dir.read("store/latest/state/stored");
+    let mut builds = Vec::from_iter(stored.lines().map(|path| &path[..4]));
+    builds.dedup();
+    assert_eq!(builds, ["/old", "/new"]);
+}
+
+#[test]
+fn tests_without_a_final_check_decide_no_upgrade() {
+    let dir = with_tests("");
+    dir.write("test", "#!/bin/sh\nexec python3 test.py\n");
+    dir.write("old/test", &dir.read("test"));
+
+    let verdict = dir.judged(RunOutcome::Unknown, &format!("{TESTS} --test ./test"));
+    assert_has(&verdict.reason, &["Nothing reads the data of the baseline", "`final`"]);
+}
+
+#[test]
+fn test_that_fails_on_its_own_baseline_names_the_baseline() {
+    let dir = with_tests(FINAL);
+    dir.write("old/test.py", &dir.read("test.py"));
+
+    let verdict = dir.judged(RunOutcome::Infrastructure, &format!("{TESTS} --workload suite"));
+    assert_has(&verdict.reason, &["baseline fails its own tests"]);
+}
+
+#[test]
+#[ignore = "part of `cargo xtask ci`"]
+fn old_driver_that_outlasts_its_build_and_a_rollback_is_no_violation() {
+    let dir = with_tests(&format!("{FINAL}\nexpects_faults = true"));
+    for folder in ["old/", ""] {
+        let test = dir.read(&format!("{folder}test.py"));
+        let put = "http.urlopen(http.Request(base + path, b'1', method='PUT'))";
+        let patient = format!(
+            "for _ in range(20):
+    __import__('time').sleep(0.1)
+    try: {put}
+    except http.HTTPError: raise
+    except OSError: pass"
+        );
+        dir.write(&format!("{folder}test.py"), &test.replace(put, &patient));
+    }
+    dir.write("kv.toml", &format!("rollback = true\n{}", dir.read("kv.toml")));
+
+    let verdict = dir.judged(RunOutcome::Valid, &format!("{TESTS} --workload suite"));
+    assert_has(&verdict.reason, &["`run` has failed during the upgrade"]);
+}

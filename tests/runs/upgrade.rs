@@ -163,6 +163,49 @@ fn failed_migration_is_a_violation_that_quotes_its_last_line() {
 }
 
 #[test]
+fn unchanged_job_that_cannot_run_twice_is_no_failed_migration() {
+    let line = format!("{RUN} --faults none --baseline kv=old.py,migrate=old-migrate.py");
+    let with_job = |last_line: &str| {
+        let dir = with_migration("");
+        let mark = dir.join("schema").display().to_string();
+        let job = format!(
+            "import os, sys\nif not os.path.exists('{mark}'): sys.exit(os.mkdir('{mark}'))\n{last_line}\n"
+        );
+        ["migrate.py", "old-migrate.py"].iter().for_each(|name| dir.write(name, &job));
+        dir
+    };
+
+    let verdict = with_job("sys.exit('the table exists')").judged(RunOutcome::Valid, &line);
+    assert_has(&verdict.reason, &["migrate1 is unchanged", "the table exists"]);
+
+    // Its name stands for a file that the comparison does not find.
+    let verdict = with_job("sys.exit(0 if 'old-' in os.path.basename(sys.argv[0]) else 'column has nulls')")
+        .judged(RunOutcome::Unknown, &format!("{line} --extend 2s"));
+    assert_has(&verdict.reason, &["migrate1 seems unchanged", "column has nulls"]);
+}
+
+#[test]
+fn loss_of_the_last_old_write_leaves_other_old_data_to_read() {
+    for (kept, is_shown) in [("[:-1]", true), ("[:0]", false)] {
+        let dir = releases("");
+        let cut = format!(
+            "for name in os.listdir(sys.argv[3]) if open(mark).read() == '1' else []:
+    lines = open(os.path.join(sys.argv[3], name)).readlines()
+    open(os.path.join(sys.argv[3], name), 'w').writelines(lines{kept})
+open(mark, 'w')"
+        );
+        dir.write("new.py", &dir.read("new.py").replacen("open(mark, 'w')", &cut, 1));
+
+        // Whether the last write is missed before it is overwritten depends on chance.
+        dir.output(&format!("{RUN} --faults none --baseline old.py"));
+        let coverage = dir.verdict().coverage;
+        let has =
+            |texts: &[String]| texts.iter().any(|text| text.contains("reads data that the baseline wrote"));
+        assert_eq!([has(&coverage.met), has(&coverage.missing)], [is_shown, !is_shown], "{coverage:?}");
+    }
+}
+
+#[test]
 fn clients_rest_around_restarts_that_the_description_does_not_promise() {
     let dir = with_migration("");
     dir.write("kv.toml", &dir.read("kv.toml").replace(r#"["kill"]"#, "['pause']"));

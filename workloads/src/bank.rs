@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::evidence::MONEY_MOVED;
 use crate::generator::mix;
 use crate::keys::Distribution;
+use crate::old_data::Stored;
 use crate::update::Decide;
 use crate::{Decision, Properties, Rng, Step, Template, Update, Workload};
 
@@ -39,6 +40,7 @@ impl Workload for Bank {
             overlaps: 20,
             can_be_redrawn: true,
             needs_own_mix: true,
+            stored: Stored::Balances,
             ..Properties::default()
         }
     }

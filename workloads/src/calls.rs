@@ -12,6 +12,7 @@ use checker::{broadcast as reaches_all, echo as repeats, pn_counter as has_sum};
 use serde_json::json;
 
 use crate::generator::unique;
+use crate::old_data::Stored;
 use crate::unique_ids;
 use crate::{Call, Feature, Properties, Request, Rng, Shape, Simple, Template, Workload};
 
@@ -82,6 +83,7 @@ pub(crate) fn echo() -> Calls {
             checks: &[repeats],
             functions: &[("echo", 10)],
             readers: &["echo"],
+            stored: Stored::Nothing,
             details: "It tests only the protocol, so it suits a first run of a program.",
             ..properties("echo", "send strings to a node, which has to send them back")
         },
@@ -131,6 +133,7 @@ fn pn_counter() -> Calls {
             checks: &[has_sum],
             name: "pn-counter",
             native: Some(Feature::Counters),
+            stored: Stored::Sums,
             description: "add positive and negative numbers through single nodes; in the end every node has the sum",
             details: "The final reads must include all acknowledged additions, and may include those of \
                       unknown outcome. It suits the counters of a system with the `claim` of `eventual`.",

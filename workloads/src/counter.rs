@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::evidence::SUM_READ;
 use crate::generator::mix;
 use crate::keys::{Distribution, Keys};
+use crate::old_data::Stored;
 use crate::{Decision, Feature, Properties, Rng, Simple, Step, Template, Update};
 
 pub(crate) const KEYS: Keys =
@@ -34,6 +35,8 @@ pub(crate) const COUNTER: Simple = Simple {
         readers: &["read"],
         writers: &["add"],
         overlaps: 20,
+        stored: Stored::Sums,
+        key_lifetime: KEYS.lifetime(),
         ..Properties::default()
     },
     template,

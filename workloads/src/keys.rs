@@ -44,6 +44,11 @@ impl Keys {
             .collect()
     }
 
+    /// The templates after which all active keys are replaced, also for a worker that is a little behind.
+    pub(crate) const fn lifetime(&self) -> u64 {
+        (self.busy + 1) * self.templates_each
+    }
+
     pub(crate) fn name(&self, key: u64) -> String {
         format!("{}{key}", self.prefix)
     }

@@ -7,6 +7,7 @@ use checker::lease;
 
 use crate::evidence::{LEASE_EXPIRED, LEASE_READ};
 use crate::keys::Distribution;
+use crate::old_data::Stored;
 use crate::{Feature, Properties, Request, Rng, Simple, Template};
 
 pub(crate) const PREFIX: &str = "lease";
@@ -39,6 +40,8 @@ pub(crate) const LEASE: Simple = Simple {
         mistakes_stale_read_for: Some("an expired lease"),
         readers: &["read"],
         writers: &["grant-lease", "renew-lease"],
+        stored: Stored::States,
+        key_lifetime: (GENERATIONS + 1) * TEMPLATES_EACH,
         ..Properties::default()
     },
     template,

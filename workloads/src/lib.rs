@@ -34,6 +34,7 @@ mod memory;
 pub mod message_queue;
 mod mixed;
 mod native_lock;
+pub mod old_data;
 pub mod outcome;
 pub mod own;
 mod parts;

@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::evidence::LOCK_CONTENDED;
 use crate::generator::unique;
 use crate::keys::{Distribution, Keys};
+use crate::old_data::Stored;
 use crate::{Decision, Properties, Rng, Simple, Step, Template, Update};
 
 const KEYS: Keys = Keys { prefix: "m", busy: 4, templates_each: 12, distribution: Distribution::Uniform };
@@ -33,6 +34,7 @@ pub(crate) const LOCK: Simple = Simple {
         readers: &["acquire"],
         writers: &["acquire", "release"],
         overlaps: 20,
+        stored: Stored::Nothing,
         ..Properties::default()
     },
     template,

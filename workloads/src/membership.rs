@@ -7,6 +7,7 @@
 use checker::{Budget, CheckError, Finding, membership, membership_under};
 
 use crate::evidence::LEADER_NAMED;
+use crate::old_data::Stored;
 use crate::workload::Run;
 use crate::{Feature, Properties, Request, Rng, Template, Workload};
 
@@ -29,6 +30,7 @@ impl Workload for Membership {
             evidence: &[LEADER_NAMED],
             readers: &["leader", "members"],
             writers: &[],
+            stored: Stored::Nothing,
             ..Properties::default()
         }
     }

@@ -241,6 +241,10 @@ impl Client for Store {
 }
 
 impl Store {
+    pub(crate) fn lose_all(&mut self) {
+        self.data = Data { sum: self.data.sum.and(Some(0)), ..Data::default() };
+    }
+
     /// Keeps the present state for stale reads.
     fn remember(&mut self) {
         if self.defect == Defect::ReadsStale {
@@ -287,16 +291,28 @@ pub(crate) fn run(
     workers: u32,
     templates_each: u64,
 ) -> History {
+    run_with(workload, defect, offers, workers, &Vec::from_iter(0..templates_each), |_, _, _| {})
+}
+
+/// The same with the templates of these numbers. `before` gets the position and the time of each template.
+pub(crate) fn run_with(
+    workload: &dyn Workload,
+    defect: Defect,
+    offers: &[Feature],
+    workers: u32,
+    numbers: &[u64],
+    mut before: impl FnMut(usize, Nanos, &mut Store),
+) -> History {
     let sum = workload.name().ends_with("-counter").then_some(0);
     let mut store = Store { defect, data: Data { sum, ..Data::default() }, ..Store::default() };
     let mut pairing = Pairing::default();
     let mut observed: Vec<Observed> = (0..=workers).map(|_| Observed::default()).collect();
     let opening = workload.opening_templates().into_iter().map(|template| (workers, template, false));
-    let load = turns(workers, templates_each)
-        .map(|(worker, i)| (worker, workload.template(1, worker, workers, i), false));
+    let load = turns(workers, numbers.len() as u64)
+        .map(|(worker, turn)| (worker, workload.template(1, worker, workers, numbers[turn as usize]), false));
     let load = Vec::from_iter(load);
 
-    let mut end = workload.final_templates(templates_each);
+    let mut end = workload.final_templates(numbers.last().map_or(0, |last| last + 1));
     if workload.properties().reads_back {
         let keys = load.iter().flat_map(|(_, template, _)| template.keys());
         end = keys.map(|key| Request::Read { key: key.to_owned() }.into()).collect();
@@ -304,7 +320,8 @@ pub(crate) fn run(
     let end = end.into_iter().map(|template| (workers, template, true));
     let mut index = 0;
     let mut processes: Vec<u32> = (0..=workers).collect();
-    for (worker, template, is_final) in opening.chain(load).chain(end) {
+    for (position, (worker, template, is_final)) in opening.chain(load).chain(end).enumerate() {
+        before(position, Nanos(index), &mut store);
         let (process, observed) = (&mut processes[worker as usize], &mut observed[worker as usize]);
         let mut release = None;
         loop {

@@ -51,6 +51,7 @@ pub(crate) const MESSAGE_QUEUE: Simple = Simple {
         writers: &["publish"],
         overlaps: 20,
         is_emptied: true,
+        key_lifetime: KEYS.lifetime(),
         ..Properties::default()
     },
     template,

@@ -10,6 +10,7 @@ use checker::{LockPromises, promised_lock};
 use crate::evidence::LOCK_CONTENDED;
 use crate::generator::unique;
 use crate::keys::{Distribution, Keys};
+use crate::old_data::Stored;
 use crate::{Feature, Properties, Request, Rng, Simple, Template, Workload};
 
 /// A lock stays held if the outcome of its acquisition is unknown, until the window moves on. Each lock blocks one worker.
@@ -35,6 +36,7 @@ pub(crate) const EXCLUSIVE_LOCK: Simple = Simple {
         evidence: &[LOCK_CONTENDED],
         readers: &["acquire"],
         writers: &["acquire"],
+        stored: Stored::Nothing,
         ..Properties::default()
     },
     template,

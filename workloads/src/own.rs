@@ -22,6 +22,7 @@ use serde_json::Value;
 
 use crate::generator::{mix, unique};
 use crate::keys::{Distribution, Keys};
+use crate::old_data::Stored;
 use crate::template::Latest;
 use crate::workload::scaled;
 use crate::{Feature, Properties, Request, Rng, Template, Workload};
@@ -286,11 +287,33 @@ impl OwnWorkload {
             judge,
         }
     }
+
+    /// Some operations outside the load, on every key that so many templates can have used.
+    fn on_each_key(&self, used: u64, is_wanted: impl Fn(&Operation) -> bool) -> Vec<Template> {
+        let keys: Vec<Option<String>> = match self.keys {
+            Some(keys) => keys.used(used).map(Some).collect(),
+            None => vec![None],
+        };
+        let wanted = || self.operations.iter().filter(|operation| is_wanted(operation)).cloned();
+        let of_key = |key: Option<String>| {
+            wanted().map(move |operation| {
+                Template::Own(OwnTemplate { operation, key: key.clone(), draw: OUTSIDE })
+            })
+        };
+        keys.into_iter().flat_map(of_key).collect()
+    }
 }
 
 impl Workload for OwnWorkload {
     fn properties(&self) -> Properties {
-        Properties { name: self.name, description: self.about, default_rate: RATE, ..Properties::default() }
+        Properties {
+            name: self.name,
+            description: self.about,
+            default_rate: RATE,
+            stored: Stored::States,
+            key_lifetime: self.keys.map_or(0, |keys| keys.lifetime()),
+            ..Properties::default()
+        }
     }
 
     fn needs(&self) -> &[Feature] {
@@ -307,17 +330,15 @@ impl Workload for OwnWorkload {
     }
 
     fn final_templates(&self, used: u64) -> Vec<Template> {
-        let keys: Vec<Option<String>> = match self.keys {
-            Some(keys) => keys.used(used).map(Some).collect(),
-            None => vec![None],
-        };
-        let last = || self.operations.iter().filter(|operation| operation.is_final).cloned();
-        let of_key = |key: Option<String>| {
-            last().map(move |operation| {
-                Template::Own(OwnTemplate { operation, key: key.clone(), draw: OUTSIDE })
-            })
-        };
-        keys.into_iter().flat_map(of_key).collect()
+        self.on_each_key(used, |operation| operation.is_final)
+    }
+
+    /// A model accepts any operation at any time. A check may expect that the final ones change nothing.
+    fn old_data_templates(&self) -> Vec<Template> {
+        if self.operations.iter().any(|operation| operation.is_final) {
+            return Vec::new();
+        }
+        self.on_each_key(0, |operation| operation.reads || self.has_model && !operation.has_argument())
     }
 
     /// A model cannot excuse a missing effect. So it gets early reads only of functions that the load calls

@@ -170,6 +170,11 @@ impl Workload for Parts {
         part.marked(part.member.workload.template(seed, worker, workers, i / turns))
     }
 
+    fn key_lifetime(&self) -> u64 {
+        let longest = self.parts.iter().map(|part| part.member.workload.key_lifetime()).max();
+        longest.unwrap_or_default() * self.parts.len() as u64
+    }
+
     fn final_templates(&self, used: u64) -> Vec<Template> {
         let used = used.div_ceil(self.parts.len() as u64);
         let of_part = |part: &Part| {

@@ -35,6 +35,7 @@ pub(crate) const QUEUE: Simple = Simple {
         readers: &["dequeue"],
         writers: &["enqueue"],
         overlaps: 20,
+        key_lifetime: KEYS.lifetime(),
         ..Properties::default()
     },
     template,

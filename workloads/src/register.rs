@@ -55,6 +55,7 @@ impl Workload for Register {
             writers: &["write", "cas", "delete"],
             overlaps: 100,
             can_be_redrawn: true,
+            key_lifetime: KEYS.lifetime(),
             ..Properties::default()
         }
     }

@@ -60,6 +60,8 @@ impl Workload for RwRegister {
             writers: &["w"],
             overlaps: 50,
             can_be_redrawn: true,
+            // Its two windows take turns.
+            key_lifetime: 2 * KEYS.0.lifetime(),
             ..Properties::default()
         }
     }

@@ -43,6 +43,7 @@ impl Workload for Sessions {
             overlaps: 50,
             can_be_redrawn: true,
             needs_own_mix: true,
+            key_lifetime: KEYS.lifetime(),
             ..Properties::default()
         }
     }

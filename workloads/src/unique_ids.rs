@@ -7,6 +7,7 @@
 use checker::{growing_ids, unique_ids};
 use serde_json::{Value, json};
 
+use crate::old_data::Stored;
 use crate::{Call, Decision, Feature, Properties, Request, Shape, Simple, Step, Template, Update};
 
 /// The key of the last identifier.
@@ -27,6 +28,7 @@ pub(crate) const UNIQUE_IDS: Simple = Simple {
         readers: &["generate"],
         writers: &["generate"],
         overlaps: 20,
+        stored: Stored::Nothing,
         ..Properties::default()
     },
     template: |_, _, _, _| generate(),
@@ -44,6 +46,7 @@ pub(crate) const UNORDERED_IDS: Simple = Simple {
         checks: &[unique_ids],
         functions: &[("generate", 10)],
         readers: &["generate"],
+        stored: Stored::Nothing,
         ..Properties::default()
     },
     template: |_, _, _, _| call(),

@@ -55,6 +55,7 @@ pub(crate) const WATCH: Simple = Simple {
         readers: &["watch"],
         writers: &["write"],
         overlaps: 20,
+        key_lifetime: KEYS.lifetime(),
         ..Properties::default()
     },
     template,

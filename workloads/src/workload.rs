@@ -8,6 +8,7 @@ use history::{History, Operations, RunEvent};
 
 use crate::evidence::Evidence;
 use crate::generator::reserve;
+use crate::old_data::Stored;
 use crate::{Feature, Promises, Template};
 
 #[derive(Debug, Clone, Copy)]
@@ -109,6 +110,9 @@ pub struct Properties {
     /// Whether the final phase reads the [written](crate::durability::written) keys until they appear, instead of
     /// performing the final templates.
     pub reads_back: bool,
+    pub stored: Stored,
+    /// See [`Workload::key_lifetime`].
+    pub key_lifetime: u64,
 }
 
 /// The operations of the clients, the checks of the history, and the required coverage. Each workload is one file.
@@ -214,6 +218,16 @@ pub trait Workload: Send + Sync {
 
     /// The final reads of one node, after everything was healed, given how many templates the busiest worker used.
     fn final_templates(&self, used: u64) -> Vec<Template>;
+
+    /// After so many templates, a worker uses none of its present keys. It is 0 if no operation removes or replaces data.
+    fn key_lifetime(&self) -> u64 {
+        self.properties().key_lifetime
+    }
+
+    /// What reads the first keys after an upgrade, if no final template does.
+    fn old_data_templates(&self) -> Vec<Template> {
+        Vec::new()
+    }
 
     /// The final templates that are also performed while the system settles: those that change nothing.
     fn early_templates(&self, used: u64) -> Vec<Template> {

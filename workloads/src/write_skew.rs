@@ -6,6 +6,7 @@
 use checker::write_skew;
 use serde_json::{Value, json};
 
+use crate::old_data::Stored;
 use crate::{Decision, Properties, Simple, Step, Template, Update};
 
 /// The tables. A row is inserted into one of them after a look into both.
@@ -26,6 +27,7 @@ pub(crate) const WRITE_SKEW: Simple = Simple {
         readers: &["insert"],
         writers: &["insert"],
         overlaps: 20,
+        stored: Stored::Rows,
         ..Properties::default()
     },
     template,

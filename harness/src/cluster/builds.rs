@@ -21,6 +21,8 @@ pub(super) struct NewBuild {
     pub(super) target: Arc<dyn Target>,
     pub(super) nodes: BTreeMap<NodeId, Node>,
     pub(super) jobs: Vec<Node>,
+    /// The roles that seem equal in both builds.
+    pub(super) unchanged: Vec<String>,
     pub(super) controls: BTreeMap<NodeId, Arc<RoleControl>>,
     pub(super) insides: BTreeMap<NodeId, Inside>,
     /// The nodes that only one build has.
@@ -38,6 +40,7 @@ impl NewBuild {
         Self {
             nodes: new.nodes.iter().map(|node| (node.id.clone(), node.clone())).collect(),
             jobs: new.target.jobs(),
+            unchanged: both.unchanged.clone(),
             controls: controls::open(&*target, &new.roles(), &routes),
             insides: routes.containers,
             only_in: nodes_of_one(both),
@@ -63,6 +66,13 @@ impl RunCluster {
         let new = self.new_build.as_ref()?;
         let age = self.processes.age(node).or_else(|| new.only_in.get(node).copied());
         (age == Some(Age::New)).then_some(new)
+    }
+
+    /// Whether a node has the old build, or a job of the new one has yet to run.
+    pub(crate) fn has_old_build(&self) -> bool {
+        self.nodes.iter().any(|node| self.processes.age(node) == Some(Age::Old))
+            || !self.nodes_only_in(Age::Old, false).is_empty()
+            || !self.due_jobs().is_empty()
     }
 
     /// A node as its present build describes it.

@@ -6,6 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 
 use anyhow::{Context, bail, ensure};
+use checker::symptom::name_of_line;
 use history::{Caveat, Nanos, NodeId, Role};
 use machine::guardian::{ExitClass, ExitStatus, SpawnCommand, commands_host};
 use machine::wait::Deadline;
@@ -26,6 +27,16 @@ struct JobFailure {
     status: Option<ExitStatus>,
     /// The same as a clause.
     how: String,
+}
+
+/// The failure of a job during an upgrade.
+struct QuotedFailure {
+    /// See [`JobFailure::how`].
+    how: String,
+    /// The line of its output that says why, or else how it has ended.
+    text: String,
+    /// A sentence with the end of its output.
+    said: String,
 }
 
 impl RunCluster {
@@ -76,19 +87,58 @@ impl RunCluster {
         files::create_folder(&launch.data)?;
         let command = self.launcher.prepare_new(&launch)?.expect("invariant: it is a due job");
 
-        if let Some(failure) = self.run_again(job, command).await? {
-            self.sink.caveat(failure);
+        match self.run_again(job, command).await? {
+            None => {}
+            Some(failure) if self.is_unchanged(job) => self.compare_with_baseline(id, &failure).await?,
+            Some(QuotedFailure { how, text, said }) => {
+                self.sink.caveat(Caveat::JobFailed {
+                    time: self.sink.now(),
+                    node: id.clone(),
+                    is_beside_faults: !self.upgrade.as_ref().is_some_and(|passes| passes.is_whole),
+                    detail: format!("The job {id} {how} on the data of the baseline. {said}."),
+                    text,
+                });
 
-            // The baseline needs no migration for its own data. It has to get as far as the new build, to show the same bugs.
-            let end = logs::end(&self.paths, id, job.server.as_deref());
-            ensure!(self.repeats_baseline, "the job {id} failed. {end}");
+                // The baseline needs no migration for its own data. It has to get as far as the new build, to show the same bugs.
+                let end = logs::end(&self.paths, id, job.server.as_deref());
+                ensure!(self.repeats_baseline, "the job {id} failed. {end}");
+            }
         }
         self.upgraded_jobs.lock().insert(id.clone());
         Ok(())
     }
 
-    /// Runs a job on the data of the load. Returns its failure, for the judge.
-    async fn run_again(&self, job: &Node, command: SpawnCommand) -> anyhow::Result<Option<Caveat>> {
+    /// An upgrade from the baseline to itself changes no job, and is there to record how each one fails.
+    fn is_unchanged(&self, job: &Node) -> bool {
+        !self.repeats_baseline && self.new_build.as_ref().is_some_and(|new| new.unchanged.contains(&job.role))
+    }
+
+    /// For a job that seems unchanged, and has failed. If that of the baseline fails alike, it only cannot run twice. Otherwise it
+    /// may have read files that the comparison has missed, and no node may get the new build without its migration.
+    async fn compare_with_baseline(&self, id: &NodeId, failure: &QuotedFailure) -> anyhow::Result<()> {
+        let old =
+            self.jobs.iter().find(|job| job.id == *id).expect("invariant: both builds have an unchanged job");
+        let command = self.launcher.prepare(&self.launch_of_job(old, &self.jobs))?;
+        let of_baseline = self.run_again(old, command).await?;
+
+        let QuotedFailure { how, text, said } = failure;
+        if of_baseline.is_some_and(|old| name_of_line(&old.text) == name_of_line(text)) {
+            let detail = format!(
+                "The job {id} is unchanged, and with both builds it fails when it runs again. {said}."
+            );
+            self.sink.caveat(Caveat::Remark { detail });
+            return Ok(());
+        }
+
+        let detail = format!(
+            "The job {id} seems unchanged, but {how} with the new build, and that of the baseline does not fail in that way. {said}."
+        );
+        self.sink.caveat(Caveat::Untested { detail });
+        bail!("the job {id} failed")
+    }
+
+    /// Runs a job on the data of the load.
+    async fn run_again(&self, job: &Node, command: SpawnCommand) -> anyhow::Result<Option<QuotedFailure>> {
         let id = &job.id;
         let logs = output(&self.paths, id);
         let length = |log| {
@@ -119,13 +169,8 @@ impl RunCluster {
             said if said.is_empty() => "It printed nothing".to_owned(),
             said => format!("Its output ends with: {said}"),
         };
-        Ok(Some(Caveat::JobFailed {
-            time: self.sink.now(),
-            node: id.clone(),
-            is_beside_faults: !self.upgrade.as_ref().is_some_and(|passes| passes.is_whole),
-            detail: format!("The job {id} {how} on the data of the baseline. {said}."),
-            text: quotes.into_iter().next().map_or(how, |quote| quote.text),
-        }))
+        let text = quotes.into_iter().next().map_or_else(|| how.clone(), |quote| quote.text);
+        Ok(Some(QuotedFailure { how, text, said }))
     }
 
     /// An error is a failure of the harness.

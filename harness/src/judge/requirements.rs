@@ -2,6 +2,7 @@
 
 pub(super) mod executions;
 mod last_command;
+mod old_data;
 
 use checker::{Claim, Finding, Requirements};
 use history::{Caveat, FaultPhase, Note, Operations, Outcome, Roles, RunEvent, RunPhase, Topic};
@@ -114,6 +115,7 @@ impl Facts<'_> {
         match requirement {
             Recovery if self.was_overloaded() => vec![Assessed::Unmet(self.overload())],
             Results => unless_any(self.missing_results(remarks), requirement),
+            OldData => vec![self.old_data()],
             CommandMeetsFault => Vec::from_iter(of_faults(requirement, operations, events)),
             CommandsEnd if let Some(hang) = executions::first_hang(operations) => vec![Assessed::Unmet(hang)],
             CommandsEnd if self.record.measures_speed() => shown_if(true),

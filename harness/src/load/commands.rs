@@ -1,7 +1,7 @@
 //! A workload of commands from above: what runs before the load, during it, and after it. `docs/commands.md` has the rules.
 //!
 //! Each execution is one operation of the history. [`execution`] starts and records it, and [`choice`] says which command
-//! runs when. [`pacing`] gives the faults their moments.
+//! runs when. [`pacing`] gives the faults their moments. In an upgrade, each build has its own [`suite`].
 //! What an end means decides here only how to go on; the judge has the last word.
 
 mod activity;
@@ -18,6 +18,7 @@ mod recovery;
 mod results;
 mod runners;
 mod script;
+mod suite;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -38,18 +39,19 @@ use workloads::Rng;
 use workloads::commands::end::{Cut, NoContact, Outcome};
 use workloads::commands::{Commands, Prefix};
 
-use self::choice::{Choice, Command};
+use self::choice::Command;
 use self::contact::FirstContact;
 pub(crate) use self::execution::Execution;
 use self::execution::Job;
-use self::launch::Launch;
 pub(crate) use self::pacing::Pacing;
 use self::recovery::Recovery;
 use self::results::Writers;
+use self::suite::Suite;
 use super::join;
 use super::stop::{Reason, Stop};
 use crate::cluster::RunCluster;
 use crate::plan::Plan;
+use crate::plan::upgrade::TwoBuilds;
 use crate::recorder::Recorder;
 
 /// The pause between two looks at a condition that has no signal.
@@ -64,9 +66,14 @@ const CLEARING_ATTEMPTS: usize = 3;
 const CLEARING_TIME: Duration = Duration::from_secs(3);
 
 pub(crate) struct CommandLoad {
+    /// Those of the plan. They also say how the executions of a baseline are judged.
     commands: Commands,
-    choice: Choice,
-    launch: Launch,
+    own_suite: Suite,
+    old_suite: Option<Suite>,
+    /// Whether the nodes begin with a baseline.
+    is_upgrade: bool,
+    /// What the verdict has been told about the builds that failures have met.
+    remarks: Mutex<BTreeSet<String>>,
     cluster: Arc<RunCluster>,
     recorder: Recorder,
     sink: EventSink,
@@ -83,8 +90,6 @@ pub(crate) struct CommandLoad {
     seeds: Mutex<BTreeSet<u64>>,
     /// Numbers the executions.
     started: AtomicU64,
-    /// The commands that have ended with status 0.
-    succeeded: Mutex<BTreeSet<String>>,
     /// The period in which the last execution of a test ended, if it has passed.
     passed_in: Mutex<Option<FaultPeriod>>,
     last_pass: Mutex<Option<history::Nanos>>,
@@ -109,6 +114,7 @@ impl CommandLoad {
     /// `None` unless the workload of the plan is commands.
     pub(crate) fn new(
         plan: &Plan,
+        builds: Option<&TwoBuilds>,
         cluster: &Arc<RunCluster>,
         (recorder, sink): (&Recorder, &EventSink),
         stop: &Stop,
@@ -117,10 +123,13 @@ impl CommandLoad {
         let stride = Process::stride(plan.concurrency, plan.nodes.len());
         let is_suspended = cluster.is_suspended().expect("invariant: commands may stop the faults");
         let pacing = Pacing::new(&commands, plan, sink, is_suspended.clone());
+        let (own_suite, old_suite) = Suite::of_builds(plan, builds, cluster)?;
 
         Ok(Some(Arc::new(Self {
-            choice: Choice::new(&commands, plan.seed, plan.concurrency),
-            launch: Launch::new(plan, &commands, cluster)?,
+            own_suite,
+            old_suite,
+            is_upgrade: plan.upgrades_once(),
+            remarks: Mutex::default(),
             commands,
             cluster: cluster.clone(),
             recorder: recorder.clone(),
@@ -136,7 +145,6 @@ impl CommandLoad {
             ),
             seeds: Mutex::default(),
             started: AtomicU64::new(0),
-            succeeded: Mutex::default(),
             passed_in: Mutex::default(),
             last_pass: Mutex::default(),
             has_cut_one: AtomicBool::new(false),
@@ -151,15 +159,17 @@ impl CommandLoad {
 
     /// How long the test takes, if it has ended once.
     pub(crate) fn duration(&self) -> Option<Duration> {
-        self.pacing.duration(&self.choice.drivers[0].name)
+        self.pacing.duration(&self.suite().choice.drivers[0].name)
     }
 
     /// Everything before the load. A test runs once without faults; an ordinary one has to pass, alone and then beside itself.
     pub(crate) async fn prepare(self: &Arc<Self>) -> anyhow::Result<()> {
         self.cluster.publish_ports().await?;
         self.wait_for_setup().await?;
-        if let Some(first) = &self.choice.first {
-            self.launch.check_script(first)?;
+
+        // The data is prepared once. A second set-up could remove what the baseline has written.
+        if let Some(first) = self.suite().choice.first.as_ref().or(self.own_suite.choice.first.as_ref()) {
+            self.check_script(first)?;
             for node in self.nodes_of(first) {
                 let execution = self.alone(first, node, false).await?;
                 execution.demand_success("did not succeed, so the load was not started")?;
@@ -167,14 +177,15 @@ impl CommandLoad {
         }
 
         // Only now, because the first command may have made the others.
-        self.choice.all.iter().try_for_each(|command| self.launch.check_script(command))?;
+        let suites = self.old_suite.iter().chain([&self.own_suite]);
+        suites.flat_map(|suite| &suite.choice.all).try_for_each(|command| self.check_script(command))?;
 
         self.watch_contact();
         if self.commands.is_template() || self.commands.only_waits {
             return Ok(());
         }
 
-        let test = &self.choice.drivers[0];
+        let test = &self.suite().choice.drivers[0];
         let first = self.alone(test, None, false).await?;
         if matches!(first.outcome, Outcome::NoContact(_)) {
             self.demand_contact(test).await?;
@@ -192,13 +203,17 @@ impl CommandLoad {
         let beside = |worker| {
             let load = self.clone();
             async move {
-                let test = &load.choice.drivers[0];
+                let test = &load.suite().choice.drivers[0];
                 let job = Job { command: test, worker: Some(worker), node: None, is_final: false };
                 load.execute(job, load.time_limit()).await?.demand_success("did not succeed without faults")
             }
         };
         let workers = (0..self.workers).filter(|_| self.workers > 1);
         join(workers.map(beside).collect(), "a command panicked").await.map(drop)
+    }
+
+    fn check_script(&self, command: &Command) -> anyhow::Result<()> {
+        self.suite_of(command).launch.check_script(command)
     }
 
     async fn wait_for_setup(&self) -> anyhow::Result<()> {
@@ -239,7 +254,8 @@ impl CommandLoad {
     async fn work(&self, worker: u32) -> anyhow::Result<()> {
         for turn in 0.. {
             let next_start = Instant::now() + self.period;
-            let Some(command) = self.choice.next(worker, &mut Rng::of(self.seed, worker, turn)) else {
+            let Some(command) = self.suite().choice.next(worker, &mut Rng::of(self.seed, worker, turn))
+            else {
                 break;
             };
 
@@ -255,6 +271,11 @@ impl CommandLoad {
                 break;
             }
             let Some(between_rests) = self.during_load(self.cluster.turn_of_command()).await else { break };
+
+            // The upgrade may have ended during these waits.
+            if !self.has_turn(command) {
+                continue;
+            }
             let job = Job { command, worker: Some(worker), node: None, is_final: false };
             self.execute(job, self.end_of_load(command)).await?;
             drop((between_rests, permission));
@@ -282,7 +303,7 @@ impl CommandLoad {
     /// Waits until a command of the load has to be ended.
     async fn end_of_load(&self, command: &Command) -> Cut {
         let is_cut_short =
-            self.choice.last.as_ref().is_some_and(|last| last.prefix == Some(Prefix::Eventually));
+            self.own_suite.choice.last.as_ref().is_some_and(|last| last.prefix == Some(Prefix::Eventually));
         let may_fill_load = is_cut_short || command.prefix == Some(Prefix::SingletonDriver);
         let late = async {
             self.is_healed
@@ -358,7 +379,7 @@ impl CommandLoad {
     /// Everything after the last restart. `is_served` is whether a request of shakedown has succeeded since.
     pub(crate) async fn finish(&self, is_served: bool, settle: Duration) -> anyhow::Result<()> {
         // The time to settle comes directly before what may examine the work of all other commands.
-        if self.choice.last.is_none() {
+        if self.suite().choice.last.is_none() {
             sleep(settle).await;
         }
         self.until_elections_are_over().await;
@@ -370,7 +391,7 @@ impl CommandLoad {
             self.clear_stale_connections(test).await?;
         }
 
-        if let Some(last) = self.choice.last_after(self.has_cut_one.load(Ordering::Relaxed)) {
+        if let Some(last) = self.suite().choice.last_after(self.has_cut_one.load(Ordering::Relaxed)) {
             sleep(settle).await;
             for node in self.nodes_of(last) {
                 self.alone(last, node, true).await?;
@@ -382,15 +403,16 @@ impl CommandLoad {
 
     /// The command that shows whether the system serves again, unless a template has one for the end. A singleton never runs twice.
     fn test_after_healing(&self) -> Option<&Command> {
+        let Suite { choice, succeeded, .. } = self.suite();
         if !self.commands.is_template() {
-            return self.choice.drivers.first();
+            return choice.drivers.first();
         }
 
-        let succeeded = self.succeeded.lock();
+        let succeeded = succeeded.lock();
         let is_repeatable = |driver: &&Command| {
             driver.prefix != Some(Prefix::SingletonDriver) && succeeded.contains(&driver.name)
         };
-        self.choice.drivers.iter().find(is_repeatable).filter(|_| self.choice.last.is_none())
+        choice.drivers.iter().find(is_repeatable).filter(|_| choice.last.is_none())
     }
 
     /// One more execution of the test. It is repeated while it does not pass, until the system has had its time to recover.
@@ -424,7 +446,7 @@ impl CommandLoad {
         let mut in_vain = 0;
         let least_end = Instant::now() + CLEARING_TIME;
         while let before @ 1.. = stale()
-            && self.choice.last.is_some()
+            && self.suite().choice.last.is_some()
             && (in_vain < CLEARING_ATTEMPTS || Instant::now() < least_end)
             && !self.is_recovery_time_over()
         {
@@ -440,8 +462,8 @@ impl CommandLoad {
         self.wait_for_setup().await?;
 
         let mut is_watching = false;
-        for command in &self.choice.in_order() {
-            self.launch.check_script(command)?;
+        for command in &self.suite().choice.in_order() {
+            self.check_script(command)?;
             if command.is_load() && !std::mem::replace(&mut is_watching, true) {
                 self.watch_contact();
             }
@@ -459,7 +481,7 @@ impl CommandLoad {
     /// The executions of a command that runs before or after the load. Each node has a disk of its own to prepare and to
     /// check, but a template allows only one such command.
     fn nodes_of(&self, command: &Command) -> Vec<Option<&NodeId>> {
-        match &self.launch.inside[..] {
+        match &self.suite_of(command).launch.inside[..] {
             nodes @ [_, ..] if command.prefix.is_none() => nodes.iter().map(Some).collect(),
             _ => vec![None],
         }
@@ -476,9 +498,11 @@ impl CommandLoad {
 
     /// Runs a command. It is an error if its end says nothing about the system.
     async fn execute(&self, job: Job<'_>, cut: impl Future<Output = Cut>) -> anyhow::Result<Execution> {
-        let is_driver = self.choice.drivers.iter().any(|driver| driver.name == job.command.name);
         let execution = self.run(job, cut).await?;
-        if is_driver {
+        self.remark_on_build(job.command, &execution);
+
+        // A test of the baseline that outlasts the upgrade does not stand for those of the new build.
+        if self.suite().choice.drivers.contains(job.command) {
             let has_passed = execution.outcome == Outcome::Success;
             *self.passed_in.lock() = has_passed.then(|| self.sink.activity().period());
             if has_passed {

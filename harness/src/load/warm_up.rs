@@ -64,7 +64,7 @@ impl WriteStreak {
     }
 
     /// One burst is not enough: the streak has to span some time. A workload that only reads has nothing to wait for.
-    fn is_steady(&self, now: Nanos, span: Nanos) -> bool {
+    pub(super) fn is_steady(&self, now: Nanos, span: Nanos) -> bool {
         self.state.lock().is_none_or(|Streak { writes, first, last }| {
             writes >= LEAST_WRITES
                 && last - first >= span.min(self.longest_gap)

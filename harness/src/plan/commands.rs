@@ -13,7 +13,7 @@ use workloads::{Reads, Rng, Workload};
 
 use super::arguments::Arguments;
 use super::options::Time;
-use super::{Named, Net, Options, Plan, containers};
+use super::{Named, Net, Options, Plan, containers, upgrade_commands};
 use crate::exit::usage;
 use crate::files;
 
@@ -105,6 +105,12 @@ impl CommandOptions {
             };
         };
 
+        if let Source::Shell(_) = commands.source
+            && let Some(folder) = upgrade_commands::beside_nodes(target, &commands.folder)
+        {
+            commands.folder = folder;
+        }
+
         commands.expects_faults |= self.expects_faults;
         commands.junit = self.test_junit.clone().or(commands.junit);
         if !self.inconclusive.is_empty() {
@@ -117,8 +123,7 @@ impl CommandOptions {
         }
         if let Source::Template { folder, .. } = &commands.source {
             let wrong = |error| usage(format!("{}: commands: {error:#}", target.origin()));
-            let place = Place(if commands.is_in_images { containers::of_target(target) } else { Vec::new() });
-            commands.source = template(&place, folder, seed).map_err(wrong)?;
+            commands.source = template_of(target, &commands, folder, seed).map_err(wrong)?;
         }
         Ok(Some(commands))
     }
@@ -149,6 +154,17 @@ impl Place {
         let entries = self.0.iter().flat_map(|container| container.entries(folder));
         entries.map(|(name, stored)| (folder.join(name), stored)).collect()
     }
+}
+
+/// The template in a folder of the machine, or of the images if the commands are there.
+pub(super) fn template_of(
+    target: &dyn Target,
+    commands: &Commands,
+    folder: &Path,
+    seed: u64,
+) -> anyhow::Result<Source> {
+    let place = Place(if commands.is_in_images { containers::of_target(target) } else { Vec::new() });
+    template(&place, folder, seed)
 }
 
 /// The template in a folder, or one of those in its folders.

@@ -12,8 +12,13 @@ impl Plan {
         self.labels.campaign.is_none() || *self.expect != Expect::Valid
     }
 
-    /// Whether `--fail-fast` acts on a violation of this kind.
+    /// Whether `--fail-fast` ends the load. A campaign needs the whole upgrade, because the violation may be that of the baseline.
+    pub(crate) fn fails_fast(&self) -> bool {
+        self.fail_fast && (self.is_decided_by_violation() || !self.upgrades_once())
+    }
+
+    /// Whether it does so at a violation of this kind.
     pub(crate) fn fails_fast_at(&self, kind: &str) -> bool {
-        self.fail_fast && !KnownKinds::with_entries(self.labels.campaign.as_ref()).contains(kind)
+        self.fails_fast() && !KnownKinds::with_entries(self.labels.campaign.as_ref()).contains(kind)
     }
 }

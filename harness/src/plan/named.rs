@@ -131,9 +131,15 @@ impl Named<dyn Target> {
 
     /// The target for one run, whose clients can use a name that no other run has, also with the same seed.
     pub(crate) fn for_new_run(&self) -> Self {
+        let [named] = Self::for_one_run([self]);
+        named
+    }
+
+    /// The same for several that have to agree on the name.
+    pub(crate) fn for_one_run<const N: usize>(targets: [&Self; N]) -> [Self; N] {
         let name =
             format!("shakedown-{:0RUN_DIGITS$x}", RandomState::new().hash_one(0) >> (64 - 4 * RUN_DIGITS));
-        self.replaced(self.for_run(&name))
+        targets.map(|target| target.replaced(target.for_run(&name)))
     }
 
     fn replaced(&self, by: Option<Arc<dyn Target>>) -> Self {

@@ -121,6 +121,7 @@ impl Plan {
         self.upgrades_once().then(|| Requirement::ServedAfterUpgrade {
             recovery_ms: self.recovery_limit().as_millis() as u64,
             readers: distinct(readers.iter().copied().map(str::to_owned)),
+            only: self.commands.as_ref().map(Commands::functions).unwrap_or_default(),
         })
     }
 
@@ -172,6 +173,7 @@ impl Plan {
         let mut all = Vec::from_iter(named.into_iter().map(|fault| Requirement::Effect { fault }));
         all.extend((!chosen.is_empty()).then_some(Requirement::AnyEffect { faults: chosen }));
         all.extend(self.has_faults(|kind| kind == Kind::Upgrade).then_some(Step::Upgrade.into()));
+        all.extend(self.upgrades_once().then_some(Requirement::OldData));
         all.extend(self.of_outages());
         all.extend(missing.map(|missing| Requirement::MissingFault { fault: missing.fault.clone() }));
         all.extend((!self.nemesis.is_empty()).then_some(Requirement::Healing));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
-use campaign::Differences;
+use campaign::{Differences, RoleChange};
 use history::{NodeId, Roles};
 use targets::system::is_description;
 use targets::{Executable, Node, Target, Transport, by_role};
@@ -42,6 +42,8 @@ pub(crate) struct TwoBuilds {
     /// The code by which the old and the new build of their roles are known.
     pub(crate) code: BTreeMap<String, [OwnCode; 2]>,
     pub(crate) differences: Differences,
+    /// The roles in which the comparison has found no difference, also if `differences` does not list them.
+    pub(crate) unchanged: Vec<String>,
     /// Whether each build has a description of its own.
     pub(crate) are_checkouts: bool,
 }
@@ -92,6 +94,9 @@ impl TwoBuilds {
         let ComparedRoles { mut differences, replaced } =
             differences::compare([&old, &new], named, &variables);
 
+        let unchanged = differences.roles.iter().filter(|(_, change)| **change == RoleChange::Unchanged);
+        let unchanged = unchanged.map(|(role, _)| role.clone()).collect();
+
         // Only a run that is about the release needs the builds to differ.
         if plan.repeats_baseline() || !is_baseline || plan.is_bisected && !differences.has_unreached_job() {
             differences =
@@ -113,6 +118,7 @@ impl TwoBuilds {
             upgraded,
             code: replaced,
             differences,
+            unchanged,
             are_checkouts: is_description(named),
             old,
             new,

@@ -40,7 +40,7 @@ impl Plan {
     }
 
     /// How long the baseline has the load for itself. The load is longer by that time.
-    pub(super) fn time_before_upgrade(&self) -> Duration {
+    pub(crate) fn time_before_upgrade(&self) -> Duration {
         let writing =
             Duration::from_millis(self.time_limit_ms / u64::from(WRITING_SHARE)).min(LONGEST_WRITING);
         if self.upgrades_once() { writing } else { Duration::ZERO }
@@ -183,6 +183,16 @@ mod tests {
         let plan =
             plan_of(&format!("{} --net=links --faults=none --baseline=/bin/sh", file.display())).unwrap();
         assert!(plan.requirements().iter().any(|one| matches!(one, Requirement::ServedAfterUpgrade { .. })));
+    }
+
+    #[test]
+    fn upgrade_in_a_campaign_goes_on_after_a_violation() {
+        let goes_on = |options: &str| {
+            let plan = plan_of(&format!("--baseline=/bin/sh --fail-fast {options}")).unwrap();
+            !plan.fails_fast() && !plan.is_decided_by_violation()
+        };
+        assert!(goes_on(r#"--campaign={"name":"night","page":"index.html"}"#));
+        assert!(!goes_on(""));
     }
 
     #[test]

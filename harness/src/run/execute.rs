@@ -72,7 +72,8 @@ pub(crate) async fn execute(
     let all_phases = async |Recording { recorder, sink, machine, steps }: &Recording| {
         let cluster = RunCluster::start(plan, binaries, paths, sink).await?;
         let phases = Phases::new(progress.clone(), stop.clone());
-        let commands = CommandLoad::new(plan, &cluster, (recorder, sink), &stop)?;
+        let commands =
+            CommandLoad::new(plan, binaries.upgrade.as_deref(), &cluster, (recorder, sink), &stop)?;
         let run = Run {
             plan,
             paths,
@@ -347,6 +348,13 @@ impl Run<'_> {
             times,
             shown_wait,
         ));
+
+        let mut retiring = JoinSet::new();
+        if plan.upgrades_once() && self.commands.is_none() {
+            let load = load.clone();
+            let writing = plan.time_before_upgrade();
+            retiring.spawn(async move { load.retire_first_keys(writing).await });
+        }
 
         let (workers, delay) = match &self.commands {
             Some(commands) => {

@@ -63,7 +63,7 @@ pub(super) fn start(
     progress: &Progress,
 ) -> anyhow::Result<Watching> {
     let watching = Watching::default();
-    if !plan.fail_fast && plan.sought_kind.is_none() {
+    if !plan.fails_fast() && plan.sought_kind.is_none() {
         return Ok(watching);
     }
 

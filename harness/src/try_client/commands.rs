@@ -20,7 +20,7 @@ pub(super) async fn test(
     (sink, recorder): (&EventSink, &MemoryRecorder),
     output: &Output<'_>,
 ) -> anyhow::Result<u8> {
-    let load = CommandLoad::new(plan, cluster, (&recorder.recorder, sink), &Stop::default())?;
+    let load = CommandLoad::new(plan, None, cluster, (&recorder.recorder, sink), &Stop::default())?;
     let load = load.expect("invariant: the plan has commands");
     cluster.ready().await?;
 

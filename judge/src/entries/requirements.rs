@@ -195,6 +195,7 @@ impl Required<'_> {
                 Step::Assertions | Step::Logs | Step::Recording | Step::Upgrade | Step::End => return None,
             },
             Requirement::MissingFault { .. }
+            | Requirement::OldData
             | Requirement::Terms { .. }
             | Requirement::CrashStates { .. }
             | Requirement::Confirmation
@@ -252,6 +253,7 @@ fn meaning(requirement: &Requirement) -> Meaning {
         | Requirement::LongFault { .. }
         | Requirement::Healing
         | Requirement::Command { .. }
+        | Requirement::OldData
         | Requirement::Terms { .. }
         | Requirement::Unknown => Meaning::Untested,
         Requirement::CommandsEnd => Meaning::Unanswered("command-hangs"),

@@ -24,8 +24,7 @@ pub(crate) fn all(requirements: &[Requirement], evidence: &Evidence<'_>) -> Vec<
 
     let mut all = Vec::from_iter(evidence.caveats.iter().filter_map(failed_job));
     for requirement in requirements {
-        let Requirement::ServedAfterUpgrade { recovery_ms, readers } = requirement else { continue };
-        let lacking = Lacking::all(Nanos::from_millis(*recovery_ms), readers, operations, evidence.events);
+        let lacking = Lacking::of(requirement, operations, evidence.events);
         all.extend(lacking.iter().filter(|one| one.is_proven).map(|one| one.seen(operations)));
     }
     all
@@ -34,13 +33,11 @@ pub(crate) fn all(requirements: &[Requirement], evidence: &Evidence<'_>) -> Vec<
 /// `None` without a completed upgrade, and if a violation is all that keeps the requirement from being met.
 pub(crate) fn assessed(
     requirement: &Requirement,
-    recovery: Nanos,
-    readers: &[String],
     operations: &Operations,
     events: &[RunEvent],
 ) -> Option<Assessed> {
     Course::of(events)?;
-    let all = Lacking::all(recovery, readers, operations, events);
+    let all = Lacking::of(requirement, operations, events);
     if all.is_empty() {
         return Some(Assessed::Met(requirement.to_string()));
     }
@@ -55,6 +52,11 @@ pub(crate) fn assessed(
     Some(Assessed::Unmet(format!(
         "`{function}` succeeded before the upgrade, and {after}. Raise --time-limit or --rate."
     )))
+}
+
+/// The time from the beginning of the upgrade to the end of its last restart; `None` unless it was completed.
+pub fn completed(events: &[RunEvent]) -> Option<Span> {
+    Course::of(events).map(|course| Span { from: course.began, to: course.ended })
 }
 
 fn failed_job(caveat: &Caveat) -> Option<Seen> {
@@ -168,6 +170,17 @@ struct Lacking<'a> {
 }
 
 impl<'a> Lacking<'a> {
+    /// None for a requirement of another kind.
+    fn of(requirement: &Requirement, operations: &'a Operations, events: &[RunEvent]) -> Vec<Self> {
+        let Requirement::ServedAfterUpgrade { recovery_ms, readers, only } = requirement else {
+            return Vec::new();
+        };
+
+        let mut all = Self::all(Nanos::from_millis(*recovery_ms), readers, operations, events);
+        all.retain(|one| only.is_empty() || only.iter().any(|name| name == one.function));
+        all
+    }
+
     fn all(
         recovery: Nanos,
         readers: &[String],
@@ -250,7 +263,7 @@ mod tests {
 
     use super::*;
 
-    const RECOVERY: Nanos = Nanos::from_millis(15_000);
+    const RECOVERY_MS: u64 = 15_000;
 
     /// A load whose upgrade lasts from 10 s to 12 s. Each function is tried ten times a second.
     struct Load {
@@ -260,6 +273,7 @@ mod tests {
         is_served: fn(&str, u64) -> bool,
         /// The seconds at which other faults begin and end.
         faults: Vec<(u64, u64)>,
+        only: Vec<String>,
     }
 
     fn refuses_cas(function: &str, tenths: u64) -> bool {
@@ -268,7 +282,7 @@ mod tests {
 
     impl Load {
         fn of(seconds: u64, is_served: fn(&str, u64) -> bool) -> Self {
-            Self { seconds, is_over: true, is_served, faults: Vec::new() }
+            Self { seconds, is_over: true, is_served, faults: Vec::new(), only: Vec::new() }
         }
 
         fn events(&self) -> Vec<RunEvent> {
@@ -299,7 +313,13 @@ mod tests {
             let each = |tenths| ["read", "write", "cas"].map(|function| attempt(tenths, function));
             let operations = Operations::from_iter((0..10 * self.seconds).flat_map(each));
 
-            let lacking = Lacking::all(RECOVERY, &["read".to_owned()], &operations, &self.events());
+            let readers = vec!["read".to_owned()];
+            let requirement = Requirement::ServedAfterUpgrade {
+                recovery_ms: RECOVERY_MS,
+                readers,
+                only: self.only.clone(),
+            };
+            let lacking = Lacking::of(&requirement, &operations, &self.events());
             let shown =
                 |one: &Lacking<'_>| format!("{}{}", one.function, if one.is_proven { "!" } else { "" });
             Vec::from_iter(lacking.iter().map(shown)).join(" ")
@@ -315,6 +335,12 @@ mod tests {
             Load::of(30, |function, tenths| refuses_cas(function, tenths) || tenths > 290).lacking(),
             ""
         );
+    }
+
+    #[test]
+    fn command_that_the_new_template_lacks_need_not_succeed() {
+        let having = |name: &str| Load { only: vec![name.to_owned()], ..Load::of(30, refuses_cas) }.lacking();
+        assert_eq!([having("write"), having("cas")], ["", "cas!"]);
     }
 
     #[test]

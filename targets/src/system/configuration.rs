@@ -23,7 +23,7 @@ use crate::{Configuration, Explored, OptionLists, Unused};
 const NODE_OPTIONS: [&str; 2] = ["--node-arg", "--node-env"];
 
 impl System {
-    fn workloads_in_order(&self) -> impl Iterator<Item = (&str, &OwnWorkload)> {
+    pub(super) fn workloads_in_order(&self) -> impl Iterator<Item = (&str, &OwnWorkload)> {
         let mut all: Vec<(&Spanned<String>, &OwnWorkload)> = self.description.workload.iter().collect();
         all.order_by_key(|(name, _)| name.span().start);
         all.into_iter().map(|(name, workload)| (name.get_ref().as_str(), workload))
@@ -164,7 +164,11 @@ impl Configuration for System {
 
     fn command_workloads(&self) -> Vec<Commands> {
         let own = self.workloads_in_order().filter(|(_, workload)| workload.has_commands());
-        own.map(|(name, workload)| self.commands_of(name, workload)).collect()
+        let commands = |(name, workload)| match self.other_with_commands(name) {
+            Some(other) => other.commands_of(name, &other.description.workload[name]),
+            None => self.commands_of(name, workload),
+        };
+        own.map(commands).collect()
     }
 
     fn workload_names(&self) -> Vec<&str> {
@@ -177,9 +181,10 @@ impl Configuration for System {
         placeholders: &[(&str, String)],
         reached: &BTreeMap<NodeId, SocketAddr>,
     ) -> Vec<String> {
-        let steps = self.description.workload.get(workload).into_iter().flat_map(OwnWorkload::steps);
+        let system = self.other_with_commands(workload).unwrap_or(self);
+        let steps = system.description.workload.get(workload).into_iter().flat_map(OwnWorkload::steps);
         let named = steps.filter(|(other, _)| *other == step);
-        named.flat_map(|(_, words)| self.filled_step(words, placeholders, reached)).collect()
+        named.flat_map(|(_, words)| system.filled_step(words, placeholders, reached)).collect()
     }
 
     fn assertions(&self, workload: &str) -> Option<AssertionMode> {

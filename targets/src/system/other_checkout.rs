@@ -1,7 +1,8 @@
 //! A system whose nodes start as the description in another checkout says: `docs/releases.md`.
 //!
 //! That description gives the roles, and the command, files, environment, packages, image, `init`, `ready` and `[status]` of each.
-//! Clients, checks, faults and promises remain those of the tested description. The other client program is never started.
+//! It also gives the test commands, if it has them. Clients, checks, faults and promises remain those of the tested description. The
+//! other client program is never started.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,6 +22,24 @@ impl System {
     /// The description that says how its nodes start.
     pub(super) fn started(&self) -> &Self {
         self.other_checkout.as_deref().unwrap_or(self)
+    }
+
+    /// The other description, if it has a workload of commands that can stand in for this one.
+    pub(super) fn other_with_commands(&self, name: &str) -> Option<&Self> {
+        let kind = |system: &Self| {
+            let workload =
+                system.description.workload.get(name).filter(|workload| workload.has_commands())?;
+            let commands = system.commands_of(name, workload);
+            Some((commands.is_template(), commands.are_clients(), commands.only_waits))
+        };
+        self.other_checkout.as_deref().filter(|other| kind(other).is_some() && kind(other) == kind(self))
+    }
+
+    /// The description whose programs and packages the commands use. A line of `--test` runs in the checkout of the nodes.
+    pub(super) fn of_tools(&self) -> &Self {
+        let names = Vec::from_iter(self.workloads_in_order().filter(|(_, workload)| workload.has_commands()));
+        let has_other = names.iter().any(|(name, _)| self.other_with_commands(name).is_some());
+        if names.is_empty() || has_other { self.started() } else { self }
     }
 
     /// The same system with the nodes of another description.
@@ -58,8 +77,9 @@ impl System {
         self.description.faults.iter_mut().for_each(|faults| faults.retain(is_possible));
         self.description.extra_faults.retain(is_possible);
 
+        // Its tests then get the packages of the tested description, which are installed anyway.
         if !other.each_role().any(Self::starts_with_python) {
-            other.description.python.clear();
+            other.description.python.clone_from(&self.description.python);
         }
         Ok(self.started_by(other))
     }

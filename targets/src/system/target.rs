@@ -89,7 +89,7 @@ impl Target for System {
     }
 
     fn tool_variables(&self, reached: &BTreeMap<NodeId, SocketAddr>) -> Vec<(String, String)> {
-        self.variables_of_parts(reached)
+        self.of_tools().variables_of_parts(reached)
     }
 
     fn control(&self) -> &dyn Control {
@@ -215,7 +215,10 @@ impl Target for System {
     }
 
     fn for_run(&self, run: &str) -> Option<Arc<dyn Target>> {
-        let mut system = Self { run: run.to_owned(), ..self.clone() };
+        let named = |system: &Self| Self { run: run.to_owned(), ..system.clone() };
+        let other_checkout = self.other_checkout.as_deref().map(|other| Arc::new(named(other)));
+
+        let mut system = Self { other_checkout, ..named(self) };
         if let Client::Table(table) = &mut system.description.client {
             table.constants.0.insert(RUN.to_owned(), run.to_owned());
         }

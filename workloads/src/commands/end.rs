@@ -30,6 +30,12 @@ pub fn was_late(execution: &Operation) -> bool {
     status(execution).is_some_and(|status| status.starts_with(LATE))
 }
 
+/// Whether it has worked until the end of the load, or until the build that it was written for was gone.
+pub fn was_outlasted(execution: &Operation) -> bool {
+    let cuts = [Cut::ForEventually, Cut::ByOtherBuild];
+    status(execution).is_some_and(|status| cuts.iter().any(|cut| cut.to_string() == status))
+}
+
 /// What follows [`Cut::Late`] in a status, if the command was waiting on a connection that a fault had left silent. It is a
 /// stored format.
 const WAITING: &str = ", while it waited for a reply on ";
@@ -64,7 +70,7 @@ impl NoContact {
     }
 }
 
-/// Why shakedown has ended a command.
+/// Why a command has no result of its own. It is displayed as the status of the execution, which is a stored format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Cut {
     #[display("ended by a fault of its node")]
@@ -75,6 +81,9 @@ pub enum Cut {
     ForEventually,
     #[display("killed when the run was stopped")]
     Stopped,
+    /// It has ended by itself. Its tests are those of one build, and the other build has other tests.
+    #[display("failed while it could reach the other build")]
+    ByOtherBuild,
 }
 
 /// What an end means for the course of a run.

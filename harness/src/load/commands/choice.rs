@@ -1,5 +1,6 @@
 //! Which commands a run has, and when each may run. A template has a choice, which the seed makes.
 
+use machine::process::Age;
 use workloads::Rng;
 use workloads::commands::{Commands, Prefix, Source, Step};
 
@@ -14,25 +15,32 @@ pub(super) struct Command {
     pub(super) step: Step,
     /// Only the commands of a template have one.
     pub(super) prefix: Option<Prefix>,
+    /// Old only in the checkout of a baseline.
+    pub(super) age: Age,
 }
 
 impl Command {
-    fn of_step(step: Step) -> Self {
-        Self { name: step.to_string(), step, prefix: None }
+    fn of_step(step: Step, age: Age) -> Self {
+        Self { name: step.to_string(), step, prefix: None, age }
     }
 
-    fn of_file(name: &str) -> Option<Self> {
+    fn of_file(name: &str, age: Age) -> Option<Self> {
         let prefix = Prefix::of(name)?;
         let step = match prefix {
             Prefix::First => Step::Setup,
             Prefix::Eventually | Prefix::Finally => Step::Final,
             _ => Step::Run,
         };
-        Some(Self { name: name.to_owned(), step, prefix: Some(prefix) })
+        Some(Self { name: name.to_owned(), step, prefix: Some(prefix), age })
     }
 
     pub(super) fn is_load(&self) -> bool {
         self.step == Step::Run
+    }
+
+    /// Whether it is a driver that other drivers can run beside or after.
+    fn is_shared(&self) -> bool {
+        self.is_load() && !matches!(self.prefix, Some(Prefix::SingletonDriver | Prefix::Anytime))
     }
 }
 
@@ -51,12 +59,12 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    pub(super) fn new(commands: &Commands, seed: u64, workers: u32) -> Self {
+    pub(super) fn new(commands: &Commands, age: Age, seed: u64, workers: u32) -> Self {
         let all: Vec<Command> = match &commands.source {
-            Source::Shell(_) => vec![Command::of_step(Step::Run)],
-            Source::Keys(steps) => steps.iter().copied().map(Command::of_step).collect(),
+            Source::Shell(_) => vec![Command::of_step(Step::Run, age)],
+            Source::Keys(steps) => steps.iter().map(|step| Command::of_step(*step, age)).collect(),
             Source::Template { names, .. } => {
-                names.iter().filter_map(|name| Command::of_file(name)).collect()
+                names.iter().filter_map(|name| Command::of_file(name, age)).collect()
             }
         };
         let such = |is_such: &dyn Fn(&Command) -> bool| {
@@ -66,11 +74,8 @@ impl Choice {
         let mut rng = Rng::of(seed ^ RUN_STREAM, 0, 0);
 
         // Each singleton is one way to drive the run, and all other drivers together are one more.
-        let is_shared = |command: &Command| {
-            command.is_load() && !matches!(command.prefix, Some(Prefix::SingletonDriver | Prefix::Anytime))
-        };
         let mut ways = Vec::from_iter(with_prefix(Prefix::SingletonDriver).into_iter().map(|one| vec![one]));
-        ways.push(such(&is_shared));
+        ways.push(such(&Command::is_shared));
         ways.retain(|drivers| !drivers.is_empty());
 
         // A template may consist of checks alone.
@@ -86,6 +91,14 @@ impl Choice {
             anytime: with_prefix(Prefix::Anytime),
             workers,
             all,
+        }
+    }
+
+    /// Goes on with shared drivers after those of a baseline, although the seed may choose a singleton from the new list.
+    pub(super) fn follow(&mut self, old: &Self) {
+        let shared = Vec::from_iter(self.all.iter().filter(|command| command.is_shared()).cloned());
+        if old.drivers[0].is_shared() && !shared.is_empty() {
+            self.drivers = shared;
         }
     }
 
@@ -137,7 +150,7 @@ mod tests {
     fn choice(names: &str, seed: u64, workers: u32) -> Choice {
         let names = names.split(' ').map(str::to_owned).collect();
         let source = Source::Template { folder: "/".into(), names };
-        Choice::new(&Commands { source, ..Commands::of_shell("", "/".into()) }, seed, workers)
+        Choice::new(&Commands { source, ..Commands::of_shell("", "/".into()) }, Age::New, seed, workers)
     }
 
     /// The commands that a worker ever runs.
@@ -155,6 +168,15 @@ mod tests {
         let expected =
             [format!("{shared}, {shared}, anytime_a"), "singleton_driver_x, , anytime_a".to_owned()];
         assert_eq!(BTreeSet::from_iter((0..20).map(of_seed)), expected.into());
+    }
+
+    #[test]
+    fn new_singleton_does_not_take_over_from_shared_drivers() {
+        for seed in 0..20 {
+            let mut new = choice("serial_driver_t singleton_driver_x", seed, 1);
+            new.follow(&choice("serial_driver_s", seed, 1));
+            assert_eq!(of_worker(&new, 0), "serial_driver_t");
+        }
     }
 
     #[test]

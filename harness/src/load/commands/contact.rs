@@ -75,7 +75,13 @@ impl CommandLoad {
         }
 
         self.first_contact.lock().silent.insert(ended.name.clone());
-        if self.choice.drivers.iter().any(|driver| !self.first_contact.lock().silent.contains(&driver.name)) {
+        if self
+            .suite()
+            .choice
+            .drivers
+            .iter()
+            .any(|driver| !self.first_contact.lock().silent.contains(&driver.name))
+        {
             return Ok(());
         }
 
@@ -85,7 +91,7 @@ impl CommandLoad {
             "`{}` ended without connecting to any node. {}. A test runner may also have skipped its tests, or used a \
              cache (`go test` needs `-count=1`)",
             ended.name,
-            self.launch.advice()
+            self.suite().launch.advice()
         );
         Ok(())
     }
@@ -98,7 +104,7 @@ impl CommandLoad {
         while !self.has_contact() && !self.stop.is_early() {
             if Instant::now() > deadline {
                 self.stop.request(Reason::Broken);
-                bail!("no command connected to a node within {limit:?}. {}", self.launch.advice());
+                bail!("no command connected to a node within {limit:?}. {}", self.suite().launch.advice());
             }
             sleep(POLL_PERIOD).await;
         }

@@ -57,6 +57,8 @@ pub(crate) struct Execution {
     tests: TestResults,
     /// Sentences on the likely cause, if it has failed before any fault without reaching a node.
     pub(crate) advice: Option<String>,
+    /// See [`CommandLoad::on_baseline`].
+    pub(super) on_baseline: Option<&'static str>,
 }
 
 impl Execution {
@@ -66,7 +68,7 @@ impl Execution {
     }
 
     pub(super) fn error(&self, what: &str) -> anyhow::Error {
-        let Self { command, outcome, status, output, tests, advice } = self;
+        let Self { command, outcome, status, output, tests, advice, on_baseline } = self;
         let names = Vec::from_iter(tests.failed.iter().map(|test| test.name.as_str()));
         let printed = match checker::commands::first_failure(output) {
             Some(first) if names.len() > 1 => {
@@ -78,7 +80,8 @@ impl Execution {
         };
         let advice =
             advice.as_ref().map_or_else(|| outcome.advice().to_owned(), |advice| format!(" {advice}."));
-        anyhow!("the command `{command}` {what} ({status}).{advice} {printed}")
+        let build = on_baseline.map(|words| format!("{words}: ")).unwrap_or_default();
+        anyhow!("{build}the command `{command}` {what} ({status}).{advice} {printed}")
     }
 
     /// Whether it has ended with status 0, and the results of its tests agree.
@@ -96,6 +99,7 @@ struct Started {
     running: RunningCommand,
     output: Output,
     node: NodeId,
+    is_inside: bool,
     assertions: Option<AssertionFiles>,
     junit: Option<Awaited>,
     number: u64,
@@ -110,6 +114,8 @@ struct Started {
     served: Option<(Nanos, FaultPeriod)>,
     /// See [`Start::objection`].
     objection: Option<String>,
+    /// See [`CommandLoad::can_reach_other_build`].
+    has_met_other_build: bool,
 }
 
 impl CommandLoad {
@@ -120,6 +126,7 @@ impl CommandLoad {
         cut: impl Future<Output = Cut>,
     ) -> anyhow::Result<Execution> {
         let command = job.command.name.clone();
+        let suite = self.suite_of(job.command);
         let slot = job.worker.map_or_else(|| self.slots.lock().len() - 1, |worker| worker as usize);
         let (process, seed) = self.next_of(slot);
         let mut cut = pin!(cut);
@@ -133,18 +140,18 @@ impl CommandLoad {
                 () = tokio::time::sleep(POLL_PERIOD) => {}
                 cut = &mut cut => {
                     let status = "no node was running for it".to_owned();
-                    return Ok(Execution { command, outcome: Outcome::Cut(cut), status, output: String::new(), tests: TestResults::default(), advice: None });
+                    return Ok(Execution { command, outcome: Outcome::Cut(cut), status, output: String::new(), tests: TestResults::default(), advice: None, on_baseline: None });
                 }
             }
         };
 
-        let node = (!self.launch.inside.is_empty()).then(|| started.node.clone());
+        let node = (!suite.launch.inside.is_empty()).then(|| started.node.clone());
         let event = Event { process, node, f: command.clone(), is_final: job.is_final, ..Event::default() };
         let value = json!({ "seed": seed });
         self.recorder.client(Event { time: started.time, value, ..event.clone() }).await;
 
         let open = self.cluster.links.operations().begin(process, &started.node, true);
-        if self.choice.drivers.contains(job.command) {
+        if suite.choice.drivers.contains(job.command) {
             self.pacing.begin(slot, &command, started.period);
         }
 
@@ -155,7 +162,7 @@ impl CommandLoad {
             silent = self.cluster.links.longest_silent().filter(|_| matches!(cut, Cut::Late(_)));
             cut
         };
-        let end = self.follow(&mut started, slot, cut).await?;
+        let mut end = self.follow(job.command, &mut started, slot, cut).await?;
         let time = self.sink.now();
         let exit = self.exit(job.command, end.ok(), &started);
 
@@ -165,9 +172,15 @@ impl CommandLoad {
         let mut tests = self.results(job.command, junit, shown, has_status_0).await?.unwrap_or_default();
         tests.is_complete &= exit.code.is_some_and(|code| code < FIRST_ABORT_STATUS);
 
+        let has_objected = end.is_ok() && !has_status_0 || tests.has_failure;
+        let is_void = has_objected && started.has_met_other_build && !self.is_in_both(job.command);
+        if is_void && end.is_ok() {
+            end = Err(Cut::ByOtherBuild);
+        }
+
         let facts = self.facts(job.command, &started, exit, tests.clone(), end.is_err()).await;
         let outcome = self.outcome(job.command, end.map(|_| &facts), &started).await;
-        self.note_interruption(job.command, self.start_of(&started), outcome);
+        self.note_interruption(job.command, started.start(), outcome);
         self.pacing.end(slot, outcome, end.is_ok() && exit.is_undisturbed);
         open.end(outcome == Outcome::Success);
 
@@ -180,16 +193,17 @@ impl CommandLoad {
         let is_unconnected = self.commands.are_clients() && self.contacts(None).made == started.contacts.made;
         let has_failed = matches!(outcome, Outcome::Failure | Outcome::FailedWithoutFault);
         let is_misdirected = has_failed && is_unconnected && started.period == FaultPeriod::BeforeFaults;
-        let advice = is_misdirected.then(|| format!("It reached no node. {}", self.launch.advice()));
+        let advice = is_misdirected.then(|| format!("It reached no node. {}", suite.launch.advice()));
 
         // The tests that have failed in a command that was cut off are kept, unless its own node was the cause.
         let has_facts = match end {
             Ok(_) => !has_passed,
-            Err(cut) => cut != Cut::WithNode && !tests.failed.is_empty(),
+            Err(cut) => cut != Cut::WithNode && !is_void && !tests.failed.is_empty(),
         };
         let value = json!(has_facts.then_some(facts));
 
-        let execution = Execution { command, outcome, status, output, tests, advice };
+        let on_baseline = self.on_baseline(job.command);
+        let execution = Execution { command, outcome, status, output, tests, advice, on_baseline };
         self.record_end(&execution, Event { time, value, ..event }, slot).await;
         Ok(execution)
     }
@@ -197,15 +211,17 @@ impl CommandLoad {
     /// Waits for the end of a command, and shows its use of the nodes to the pacing.
     async fn follow(
         &self,
+        command: &Command,
         started: &mut Started,
         slot: usize,
         cut: impl Future<Output = Cut>,
     ) -> anyhow::Result<Result<ExitStatus, Cut>> {
-        let inside = self.launch.inside.iter().find(|node| **node == started.node);
+        let inside = self.suite_of(command).launch.inside.iter().find(|node| **node == started.node);
         let Started { contacts: before, period, mut untouched, mut served, .. } = *started;
         let mut seen = before.made;
         let mut objection = None;
         let mut unready = None;
+        let mut has_met_other_build = false;
         let last_answer = Mutex::new(None);
         let mut probes = Some(Box::pin(self.served_after(period, &last_answer)));
         let mut end = Box::pin(started.end(cut));
@@ -227,6 +243,8 @@ impl CommandLoad {
                 untouched = now;
             }
 
+            has_met_other_build |= self.can_reach_other_build(command);
+
             // That use lies between the last two observations.
             let was_unready = std::mem::replace(&mut unready, self.cluster.unready_node());
             if let Some(node) = unready.as_ref().or(was_unready.as_ref()).filter(|_| has_used) {
@@ -246,6 +264,7 @@ impl CommandLoad {
         started.untouched = untouched;
         started.served = served;
         started.objection = objection;
+        started.has_met_other_build = has_met_other_build;
         ended
     }
 
@@ -258,7 +277,7 @@ impl CommandLoad {
         tests: TestResults,
         was_cut: bool,
     ) -> End {
-        let start = self.start_of(started);
+        let start = started.start();
         let mut end = End { exit, tests: Some(tests), was_cut, circumstance: None, interruption: None };
 
         // Another command that was cut off has not given up by itself.
@@ -292,17 +311,9 @@ impl CommandLoad {
             return Outcome::NoContact(lack);
         }
 
-        self.succeeded.lock().insert(command.name.clone());
-        self.learn_links(command, self.start_of(started));
+        self.suite_of(command).succeeded.lock().insert(command.name.clone());
+        self.learn_links(command, started.start());
         outcome
-    }
-
-    fn start_of<'a>(&'a self, started: &'a Started) -> Start<'a> {
-        let inside = self.launch.inside.iter().find(|node| **node == started.node);
-        // A runner needs time to load. For the system it begins with its first contact, which may come after the heal.
-        let served = started.served.filter(|(since, _)| *since <= started.untouched);
-        let (time, period) = served.unwrap_or((started.time, started.period));
-        Start { time, period, inside, untouched: started.untouched, objection: started.objection.as_deref() }
     }
 
     /// The process of a worker, and the seed of its next execution.
@@ -316,14 +327,15 @@ impl CommandLoad {
     /// `None` if it has to run inside a node, and none can take it now.
     async fn start(&self, job: Job<'_>, seed: u64) -> anyhow::Result<Option<Started>> {
         let processes = &self.cluster.processes;
-        let runs_inside = !self.launch.inside.is_empty();
-        let nodes = job.node.map_or_else(|| self.launch.nodes(job.command, seed), |node| vec![node.clone()]);
+        let launch = &self.suite_of(job.command).launch;
+        let runs_inside = !launch.inside.is_empty();
+        let nodes = job.node.map_or_else(|| launch.nodes(job.command, seed), |node| vec![node.clone()]);
         let Some(node) = nodes.into_iter().find(|node| !runs_inside || processes.is_active(node)) else {
             return Ok(None);
         };
         let inside = runs_inside.then_some(&node);
 
-        let mut command = self.launch.spawn_command(job.command, &node, seed).await?;
+        let mut command = launch.spawn_command(job.command, &node, seed).await?;
         let assertions =
             self.cluster.assertions.as_ref().map(|all| all.of_command(&job.command.name, inside));
         let assertions = assertions.transpose()?;
@@ -332,7 +344,7 @@ impl CommandLoad {
             command.environment.push((name, value));
         }
 
-        let junit = self.await_junit(&node, seed).await?;
+        let junit = self.await_junit(job.command, &node, seed).await?;
         let time = self.sink.now();
         let period = self.sink.activity().period();
         let has_had_its_time = self.has_had_its_time(period, time);
@@ -349,6 +361,7 @@ impl CommandLoad {
             running,
             output,
             node,
+            is_inside: runs_inside,
             assertions,
             junit,
             number,
@@ -359,6 +372,7 @@ impl CommandLoad {
             untouched: time,
             served: None,
             objection: None,
+            has_met_other_build: false,
         }))
     }
 
@@ -370,7 +384,7 @@ impl CommandLoad {
             step: command.step,
             is_undisturbed: started.has_had_its_time && is_same_period,
             is_before_faults: period == FaultPeriod::BeforeFaults,
-            has_worked: self.succeeded.lock().contains(&command.name),
+            has_worked: self.suite_of(command).succeeded.lock().contains(&command.name),
         }
     }
 
@@ -387,7 +401,7 @@ impl CommandLoad {
             let stride = workers.len() as u32;
             workers[slot].process.0 += stride;
         }
-        if matches!(outcome, Outcome::Cut(_)) {
+        if matches!(outcome, Outcome::Cut(cut) if *cut != Cut::ByOtherBuild) {
             self.has_cut_one.store(true, Ordering::Relaxed);
         }
         self.recorder.client(event).await;
@@ -422,6 +436,14 @@ fn status(
 }
 
 impl Started {
+    fn start(&self) -> Start<'_> {
+        let inside = self.is_inside.then_some(&self.node);
+        // A runner needs time to load. For the system it begins with its first contact, which may come after the heal.
+        let served = self.served.filter(|(since, _)| *since <= self.untouched);
+        let (time, period) = served.unwrap_or((self.time, self.period));
+        Start { time, period, inside, untouched: self.untouched, objection: self.objection.as_deref() }
+    }
+
     /// Its exit status, or why it has none of its own.
     async fn end(&mut self, cut: impl Future<Output = Cut>) -> anyhow::Result<Result<ExitStatus, Cut>> {
         let end = tokio::select! {

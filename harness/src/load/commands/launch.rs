@@ -190,24 +190,29 @@ impl Launch {
 
     /// A clause for JUnit results that are missing.
     pub(super) fn junit_advice(&self) -> &'static str {
-        let is_in_container = self.inside.iter().any(|node| self.containers.contains_key(node));
-        if is_in_container { "; in a container, write them below {state}" } else { "" }
+        if self.has_containers() { "; in a container, write them below {state}" } else { "" }
+    }
+
+    pub(super) fn has_containers(&self) -> bool {
+        self.inside.iter().any(|node| self.containers.contains_key(node))
+    }
+
+    /// The arguments of a command for some seed.
+    pub(super) fn example(&self, command: &Command) -> Vec<String> {
+        let reached = self.cluster.addresses_for_commands(None);
+        self.words(command, &self.placeholders(&self.nodes(command, 0)[0], 0, &reached), &reached)
     }
 
     /// The words of a command, also those in a line for the shell.
     pub(super) fn typed_words(&self, command: &Command) -> Vec<String> {
-        let reached = self.cluster.addresses_for_commands(None);
-        let words =
-            self.words(command, &self.placeholders(&self.nodes(command, 0)[0], 0, &reached), &reached);
-        words.iter().flat_map(|word| word.split_whitespace()).map(str::to_owned).collect()
+        self.example(command).iter().flat_map(|word| word.split_whitespace()).map(str::to_owned).collect()
     }
 
     /// Fails if a command is a script that cannot start.
     pub(super) fn check_script(&self, command: &Command) -> anyhow::Result<()> {
         let node = &self.nodes(command, 0)[0];
         let container = self.container_of(node);
-        let reached = self.cluster.addresses_for_commands(None);
-        let words = self.words(command, &self.placeholders(node, 0, &reached), &reached);
+        let words = self.example(command);
 
         let mut words = Vec::from_iter(words.iter().map(String::as_str));
         let mut starter = if container.is_some() { Starter::Kernel } else { Starter::Harness };

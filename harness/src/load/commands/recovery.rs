@@ -323,7 +323,8 @@ impl CommandLoad {
         let circumstance =
             Circumstance { cause: Cause::NotRecovered, detail: format!("the heal at {since}") };
 
-        (has_stopped_passing && self.choice.drivers.contains(command)).then_some(circumstance)
+        (has_stopped_passing && self.suite_of(command).choice.drivers.contains(command))
+            .then_some(circumstance)
     }
 
     /// For a command that expects faults. Its failure has to be one that a shorter outage would not have caused.

@@ -38,8 +38,13 @@ pub(super) struct Awaited {
 }
 
 impl CommandLoad {
-    pub(super) async fn await_junit(&self, node: &NodeId, seed: u64) -> anyhow::Result<Option<Awaited>> {
-        let Some(path) = self.launch.junit_path(node, seed) else { return Ok(None) };
+    pub(super) async fn await_junit(
+        &self,
+        command: &Command,
+        node: &NodeId,
+        seed: u64,
+    ) -> anyhow::Result<Option<Awaited>> {
+        let Some(path) = self.suite_of(command).launch.junit_path(node, seed) else { return Ok(None) };
         let running = self.writers.lock().running.clone();
         let was_alone = Arc::strong_count(&running) == 2;
 
@@ -56,7 +61,11 @@ impl CommandLoad {
         has_status_0: bool,
     ) -> anyhow::Result<Option<TestResults>> {
         let has_word = |wanted: &[&str]| {
-            self.launch.typed_words(command).iter().any(|word| wanted.contains(&word.as_str()))
+            self.suite_of(command)
+                .launch
+                .typed_words(command)
+                .iter()
+                .any(|word| wanted.contains(&word.as_str()))
         };
         if has_word(&RETRY_WORDS) {
             shown.iter_mut().for_each(Cases::count_earlier);
@@ -65,7 +74,7 @@ impl CommandLoad {
 
         let mut unread = None;
         let mut cases = shown;
-        if let Some((awaited, path)) = awaited.zip(self.commands.junit.as_ref()) {
+        if let Some((awaited, path)) = awaited.zip(self.suite_of(command).commands.junit.as_ref()) {
             let was_alone = awaited.was_alone;
             let written = tokio::task::spawn_blocking(move || awaited.files.read()).await?;
 
@@ -108,20 +117,21 @@ impl CommandLoad {
         }
 
         // Until one has written them, only the test can be known to be the one, and only if no later command can.
-        let is_only_one = match &self.commands.source {
+        let is_only_one = match &self.suite_of(command).commands.source {
             Source::Shell(_) => true,
             Source::Keys(steps) => !steps.contains(&Step::Final),
             Source::Template { .. } => false,
         };
         let is_first = names.is_empty() && command.step != Step::Setup && (is_only_one || !has_status_0);
         (is_first || names.contains(&command.name))
-            .then(|| format!("it wrote none{}", self.launch.junit_advice()))
+            .then(|| format!("it wrote none{}", self.own_suite.launch.junit_advice()))
     }
 
     /// At the end of a run.
     pub(super) fn demand_junit(&self) {
         if let Some(path) = self.commands.junit.as_ref().filter(|_| self.writers.lock().names.is_empty()) {
-            let detail = format!("No command wrote JUnit results to {path}{}.", self.launch.junit_advice());
+            let detail =
+                format!("No command wrote JUnit results to {path}{}.", self.own_suite.launch.junit_advice());
             self.sink.caveat(Caveat::Untested { detail });
         }
     }

@@ -106,7 +106,7 @@ impl Run<'_> {
         self.commands.iter().for_each(|commands| commands.silence_own_clients());
 
         let found = examination.found.into_inner();
-        let fails_fast = self.plan.fail_fast && found.has_violation && !self.stop.is_load_over();
+        let fails_fast = self.plan.fails_fast() && found.has_violation && !self.stop.is_load_over();
         if fails_fast {
             self.recorder.flush().await;
             if SoFar::between_steps(self.plan, self.paths).has_violation().await {

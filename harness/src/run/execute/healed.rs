@@ -185,11 +185,16 @@ impl Run<'_> {
 
     async fn final_templates(&self, load: &Load, used: u64) -> anyhow::Result<Vec<Template>> {
         let mut templates = [load.workload.final_templates(used), load.shape.final_templates()].concat();
-        if self.plan.options.vary.is_empty() || !self.plan.target.properties().clients.lacks_absent {
+        if self.plan.upgrades_once() {
+            templates.extend(load.workload.old_data_templates());
+        }
+
+        let skips_keys = !self.plan.options.vary.is_empty() || self.plan.upgrades_once();
+        if !skips_keys || !self.plan.target.properties().clients.lacks_absent {
             return Ok(templates);
         }
 
-        // A varied load leaves keys of the workload unwritten, and reading these may be an error.
+        // Such a load leaves keys of the workload unwritten, and reading these may be an error.
         self.recorder.flush().await;
         let (history, _) = block_in_place(|| read_history(&self.paths.history_plain()))?;
         if let Some(readable) = only_readable_keys(&history.operations) {
