@@ -172,13 +172,18 @@ impl CommandLoad {
         let mut tests = self.results(job.command, junit, shown, has_status_0).await?.unwrap_or_default();
         tests.is_complete &= exit.code.is_some_and(|code| code < FIRST_ABORT_STATUS);
 
-        let has_objected = end.is_ok() && !has_status_0 || tests.has_failure;
+        let facts = self.facts(job.command, &started, exit, tests.clone(), end.is_err()).await;
+
+        let may_count = !matches!(
+            command_facts::outcome(&facts, &self.commands),
+            Outcome::Excused | Outcome::Inconclusive
+        );
+        let has_objected = may_count && (end.is_ok() && !has_status_0 || tests.has_failure);
         let is_void = has_objected && started.has_met_other_build && !self.is_in_both(job.command);
         if is_void && end.is_ok() {
             end = Err(Cut::ByOtherBuild);
         }
 
-        let facts = self.facts(job.command, &started, exit, tests.clone(), end.is_err()).await;
         let outcome = self.outcome(job.command, end.map(|_| &facts), &started).await;
         self.note_interruption(job.command, started.start(), outcome);
         self.pacing.end(slot, outcome, end.is_ok() && exit.is_undisturbed);

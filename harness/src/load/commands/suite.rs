@@ -113,7 +113,7 @@ impl CommandLoad {
                 format!("`{name}` has failed on the baseline, before the upgrade.")
             }
             Outcome::Cut(Cut::ByOtherBuild) => format!(
-                "`{name}` has failed during the upgrade. That is not judged, because the two checkouts have different tests."
+                "`{name}` has failed during the upgrade. That is not judged, because the tests of the two checkouts may differ."
             ),
             _ => return,
         };
