@@ -87,9 +87,9 @@ fn with_tests(keys: &str) -> Folder {
     for (folder, own, other) in [("old/", "old", "new"), ("", "new", "old")] {
         let store = dir.read(&format!("{folder}store.py"));
         let refusal = format!(
-            "def do_PUT(self):\n        if self.path.startswith('/{other}'): return self.respond(410, '')"
+            "def do_PUT(self) -> None:\n        if self.path.startswith('/{other}'): return self.respond(410, '')"
         );
-        dir.write(&format!("{folder}store.py"), &store.replace("def do_PUT(self):", &refusal));
+        dir.write(&format!("{folder}store.py"), &store.replace("def do_PUT(self) -> None:", &refusal));
 
         let test = format!(
             "import os, sys, urllib.request as http
