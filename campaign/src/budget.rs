@@ -10,6 +10,8 @@ use super::age::SymptomAge;
 use super::baseline::Purpose;
 use super::exploration::Approach;
 use super::plan::{PlanHeader, PlannedRun};
+use super::repeats::FIRST_ROUND;
+use super::retests::MOST_IN_VAIN;
 use super::speed::{ENOUGH_PAIRS, MOST_PAIRS, Speed};
 use super::summary::{Row, Status};
 
@@ -17,6 +19,8 @@ use super::summary::{Row, Status};
 const LEAST_OVERHEAD_S: f64 = 10.0;
 /// The next campaign may meet a busier machine, or extend a load.
 const MARGIN: f64 = 1.25;
+/// A budget has time to repeat a known failure that is rare in so many cells.
+const RARE_FAILURES: usize = 2;
 
 /// The numbers of the planned runs that come before all repeats, and before speed without a limit.
 ///
@@ -42,6 +46,21 @@ pub(super) fn needed(plan: &PlanHeader, rows: &[&Row], speeds: &[Speed], ages: &
     let missing = deciding.iter().filter(|row| row.result.is_none() || row.is_cut_off());
     let mut missing = Vec::from_iter(missing.map(|row| expected_s(&row.planned, &deciding)));
     missing.extend(missing_repeats_s(rows, ages));
+
+    let ended = || rows.iter().copied().filter(|row| row.result.is_some());
+    let lacks_counterpart = |row: &&&Row| {
+        plan.is_on_both_builds(&row.planned)
+            && plan.tries_on_baseline(&row.planned, ended()).is_some_and(|tries| tries < MOST_IN_VAIN)
+    };
+    missing.extend(deciding.iter().filter(lacks_counterpart).map(|row| expected_s(&row.planned, &deciding)));
+
+    // The next campaign may meet a known failure that this one has not, in each of these runs. Such a failure may be rare.
+    let exposed = deciding.iter().filter(|row| plan.known_in(&row.planned.cell).next().is_some());
+    let exposed_s = Vec::from_iter(exposed.map(|row| expected_s(&row.planned, &deciding)));
+    if let Some(longest_s) = exposed_s.iter().copied().reduce(f64::max).filter(|_| !missing.is_empty()) {
+        missing.extend(exposed_s);
+        missing.extend([longest_s; 2 * FIRST_ROUND * RARE_FAILURES]);
+    }
 
     // Further runs overlap as much as the earlier ones did, but no run gets shorter by that.
     let elapsed_s = elapsed_s(rows);

@@ -13,8 +13,11 @@ use super::past::{REMEMBERED_DAYS, is_within};
 use super::plan::{Earlier, PlanHeader, PlannedRun, RunResult};
 use super::rate::Rate;
 use super::seeds::OtherSeeds;
+use super::share::Share;
 use super::summary::{Row, Status};
 use super::symptom::{RunSymptom, Symptom};
+use std::collections::BTreeMap;
+
 use internal::is_zero;
 use judge::build::{Build, Change, OTHER_OPTIONS};
 use judge::text::{commit, plural, prefixed, share};
@@ -98,6 +101,9 @@ pub struct Bug {
     /// The [`RunResult::private_values`] in the names of its symptoms, which later campaigns show without its runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub private_values: Vec<String>,
+    /// The largest extent of its symptoms in a history, by their titles. One that has failed a night for its size is not recorded.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub extents: BTreeMap<String, Share>,
     /// The records of its symptoms, if these have not always appeared together. Its own counts are then those of the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parts: Vec<Bug>,
@@ -268,6 +274,16 @@ impl Bug {
         let in_names =
             of_runs.filter(|value| self.symptoms.iter().any(|symptom| symptom.name.contains(*value)));
         self.private_values = internal::lists::distinct(in_names.chain(&self.private_values).cloned());
+
+        // A release check may have left a larger extent undecided.
+        let is_accepted = |one: &&&RunSymptom<'_>| {
+            plan.baselines.is_empty() && !one.row.labels.regressions.contains(&one.symptom)
+        };
+        for one in found.iter().filter(is_accepted) {
+            let Some(extent) = one.incident.and_then(|incident| incident.extent) else { continue };
+            let largest = self.extents.entry(one.symptom.title.clone()).or_default();
+            *largest = std::cmp::max_by(*largest, extent.into(), Share::by_size);
+        }
 
         let failed = internal::lists::distinct(in_cell.map(|one| one.row.planned.run)).len() as u32;
         self.failed += failed;

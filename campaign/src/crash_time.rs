@@ -63,7 +63,7 @@ impl CrashTime {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::crash_test::Sweep;
+    use judge::crash_test::Sweep;
 
     #[test]
     fn crash_test_says_more_than_a_recovery() {

@@ -161,9 +161,6 @@ pub struct Aspect {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RunCoverage {
-    /// Whether the run is `unknown` only because it has covered too little, or would be without its violations.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_low: bool,
     /// The faults that had an effect.
     pub faults: Vec<String>,
     /// Those that were injected without one.

@@ -2,44 +2,20 @@
 //!
 //! [`summarize`] is a pure function: the order of the results, repeated results and the place of the run directories make no
 //! difference. A planned run without a result is *not run*, and never counts as passed.
-//!
-//! Other runs make up for one thing only: the low coverage of a run of an exploration. A known failure makes up for nothing, and
-//! neither do its retests.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use checker::RunOutcome;
 use internal::lists::{Order, distinct};
 
-use super::baseline::{blame_baseline, known_regressions};
 use super::{
-    Comparison, Dimension, Goal, Known, Night, Past, PlanHeader, PlannedRun, Row, RunResult, RunSymptom,
-    SCHEMA, Status, Summary, SymptomAge, Tried, group_by,
+    Comparison, Goal, Known, Night, Past, PlanHeader, PlannedRun, Row, RunResult, RunSymptom, SCHEMA, Status,
+    Summary, Tried, compare_builds,
 };
 use judge::build::Change;
-use judge::text::plural;
 
 /// How many campaigns the trend has.
 const NIGHTS: usize = 30;
-
-/// Why an exploration has covered too little of a target.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Gap {
-    target: String,
-    reason: String,
-    /// Whether the budget ended before any run that explores.
-    pub lacks_time: bool,
-}
-
-impl Gap {
-    pub fn clause(&self) -> String {
-        format!("too little of {} was covered: {}", self.target, self.reason)
-    }
-
-    pub fn sentence(&self) -> String {
-        internal::text::capitalized(&self.clause()) + "."
-    }
-}
 
 /// Summarizes a campaign. Results may come in any order and more than once. If several results of a run differ, the worst
 /// counts and the run is flaky.
@@ -52,19 +28,15 @@ pub fn summarize(
     for result in results {
         by_run.entry(result.run).or_default().push(result);
     }
-    let mut plan = PlanHeader { regressions: BTreeMap::new(), ..plan.clone() };
-    let retests = retests(&plan, runs, by_run.keys().copied());
-    let row = |planned: &PlannedRun| row(&plan, planned, by_run.remove(&planned.run).unwrap_or_default());
-    let (compared, mut runs): (Vec<Row>, Vec<Row>) =
-        runs.iter().chain(&retests).map(row).partition(Row::only_compares);
+    let retests = retests(plan, runs, by_run.keys().copied());
+    let row = |planned: &PlannedRun| row(plan, planned, by_run.remove(&planned.run).unwrap_or_default());
+    let mut rows = Vec::from_iter(runs.iter().chain(&retests).map(row));
 
-    blame_baseline(&plan, &mut runs, &compared);
-    let symptoms = SymptomAge::all(&plan, runs.iter().chain(&compared));
-    plan.regressions = known_regressions(&symptoms);
-    for row in runs.iter_mut().filter(|row| plan.regressions.contains_key(&row.planned.cell.name)) {
-        row.status = status(&plan, &row.planned, row.result.as_mut());
-    }
+    let symptoms = compare_builds(plan, &mut rows);
+    let (compared, mut runs): (Vec<Row>, Vec<Row>) = rows.into_iter().partition(Row::only_compares);
 
+    // The header of a summary includes its campaign.
+    let mut plan = plan.clone();
     let past = Past::after(&plan, &runs);
     let comparison =
         (!plan.baselines.is_empty()).then(|| Comparison::of(&plan, &past, symptoms, &runs, compared));
@@ -88,11 +60,9 @@ pub fn summarize(
     plan.nights.push(Night { date: plan.date, digest: plan.digest.clone(), commit, bugs, counts });
     plan.nights.drain(..plan.nights.len().saturating_sub(NIGHTS));
 
-    let of_comparison =
-        comparison.as_ref().map_or(Status::Passed, |comparison| comparison.outcome(&plan, &runs));
     let summary = Summary {
         schema: SCHEMA,
-        outcome: of_comparison,
+        outcome: Status::NotRun,
         plan,
         runs,
         assertions,
@@ -102,18 +72,10 @@ pub fn summarize(
         missing_shards: Vec::new(),
         comparison,
     };
-    Summary { outcome: summary.outcome_of_runs().min(of_comparison), ..summary }
+    Summary { outcome: summary.decide().outcome, ..summary }
 }
 
 impl Summary {
-    /// The outcome without the comparison with a baseline, for which a shard lacks runs.
-    pub fn outcome_of_runs(&self) -> Status {
-        let lacks_fault = self.plan.missing_faults.iter().any(|missing| missing.required);
-        let best = if lacks_fault || !self.gaps().is_empty() { Status::Unknown } else { Status::Passed };
-
-        self.runs.iter().filter(|row| self.counts(row)).map(|row| row.status).fold(best, Status::min)
-    }
-
     /// Counts a shard of an open-ended plan as not run. `next` is the run that it would have started.
     pub fn add_missing_shard(&mut self, name: String, next: Option<&PlannedRun>) {
         self.missing_shards.push(name);
@@ -121,28 +83,10 @@ impl Summary {
         let Some(next) = next else { return };
 
         let place = self.runs.partition_point(|row| row.planned.run < next.run);
-        let row = Row { planned: next.clone(), status: Status::NotRun, flaky: false, result: None };
-        self.runs.insert(place, row);
+        self.runs.insert(place, Row::new(&self.plan, next.clone(), None));
         if let Some(night) = self.plan.nights.last_mut() {
             *night.counts.entry(Status::NotRun).or_default() += 1;
         }
-    }
-
-    /// Whether the status of a run limits the outcome. A repeat that decides nothing only leaves the age of a failure open.
-    pub fn counts(&self, row: &Row) -> bool {
-        let is_repeat = self.comparison.is_some() && self.plan.retested_by(row.planned.run).is_some();
-        match row.status {
-            Status::LowCoverage => false,
-            Status::Unknown if is_repeat => {
-                row.result.iter().any(|result| !result.new_doubts(&self.plan, &row.planned.cell).is_empty())
-            }
-            _ => true,
-        }
-    }
-
-    /// Why the coverage of an exploration is too low, for each target.
-    pub fn gaps(&self) -> Vec<Gap> {
-        gaps(&self.plan, &self.tried, &self.runs)
     }
 }
 
@@ -173,18 +117,10 @@ fn row(plan: &PlanHeader, planned: &PlannedRun, mut results: Vec<RunResult>) -> 
     results.order_by_key(|result| {
         (Status::of(plan, planned, Some(result)), serde_json::to_string(result).unwrap_or_default())
     });
-    let mut result = results.into_iter().reduce(with_failures_of);
+    let row = Row::new(plan, planned.clone(), results.into_iter().reduce(with_failures_of));
 
-    let status = status(plan, planned, result.as_mut());
-    let passed_again = status == Status::Passed && had_failed(plan, planned, result.as_ref());
-    Row { planned: planned.clone(), status, flaky: is_ambiguous || passed_again, result }
-}
-
-/// Also makes the result describe a failure that is not known, if it has one.
-fn status(plan: &PlanHeader, planned: &PlannedRun, result: Option<&mut RunResult>) -> Status {
-    let Some(result) = result else { return Status::NotRun };
-    result.put_unknown_first(&|symptom| plan.tolerates(&planned.cell, symptom));
-    Status::of(plan, planned, Some(result))
+    let passed_again = row.status == Status::Passed && had_failed(plan, planned, row.result.as_ref());
+    Row { flaky: is_ambiguous || passed_again, ..row }
 }
 
 /// Adds what only another result of the same run has seen. Its ids belong to another report.
@@ -227,54 +163,4 @@ fn absent(known: &Known, runs: &[Row]) -> u32 {
         return 0;
     }
     known.absent + u32::from(own().any(|row| row.status.is_decided()))
-}
-
-fn gaps(plan: &PlanHeader, tried: &[Tried], runs: &[Row]) -> Vec<Gap> {
-    let targets = BTreeSet::from_iter(tried.iter().map(|one| one.aspect.target.as_str()));
-    // Upgrades and retests say nothing about how far the exploration got.
-    let explored = runs
-        .iter()
-        .filter(|row| row.planned.purpose.is_none() && plan.retested_by(row.planned.run).is_none());
-    let by_target = group_by(explored, |row| &row.planned.cell.target);
-
-    let gap = |target: &str| {
-        let rows = by_target.get(target).map_or(&[][..], Vec::as_slice);
-        let is_its_fault =
-            |one: &&Tried| one.aspect.target == target && one.aspect.dimension == Dimension::Fault;
-        let faults = Vec::from_iter(tried.iter().filter(is_its_fault));
-
-        let has_ended = |row: &Row| row.result.is_some() && (row.status.is_decided() || !row.is_cut_off());
-        let lacks_time = rows.iter().all(|row| row.is_cut_off());
-        let reason = match lacks_time {
-            true if runs.iter().any(has_ended) => {
-                "the time ended before a default run was complete; use a longer --budget".to_owned()
-            }
-            true => "no run has ended; use a longer --budget".to_owned(),
-            false => low_coverage(rows).or_else(|| without_effect(&faults))?,
-        };
-        Some(Gap { target: target.to_owned(), reason, lacks_time })
-    };
-    targets.into_iter().filter_map(gap).collect()
-}
-
-fn low_coverage(rows: &[&Row]) -> Option<String> {
-    let decided = rows.iter().filter(|row| row.status.is_decided()).count();
-    let low = rows.iter().filter(|row| row.status == Status::LowCoverage && !row.is_cut_off()).count();
-
-    (low > decided).then(|| format!("{low} of {} had low coverage", plural(rows.len(), "run")))
-}
-
-/// Every typed fault needs an effect, every fault of the description that was injected, and one of the others.
-fn without_effect(faults: &[&Tried]) -> Option<String> {
-    let is_missed = |one: &&&Tried| {
-        one.tested == 0 && (one.aspect.is_required || one.aspect.is_described && one.attempted > 0)
-    };
-    let missed = Vec::from_iter(faults.iter().filter(is_missed).map(|one| format!("`{}`", one.aspect.name)));
-    if !missed.is_empty() {
-        return Some(format!("{} had no effect in any run", missed.join(", ")));
-    }
-
-    let has_faults = faults.iter().any(|one| one.aspect.obstacle.is_none());
-    let has_effect = faults.iter().any(|one| one.tested > 0);
-    (has_faults && !has_effect).then(|| "no fault had an effect in any run".to_owned())
 }

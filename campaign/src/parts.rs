@@ -9,10 +9,16 @@ use internal::lists::Order;
 
 use super::bug::{Bug, Gone};
 use super::past::Past;
+use super::share::Share;
 use super::summary::Row;
-use super::symptom::{RunSymptom, Symptom, is_same};
+use super::symptom::{RunSymptom, Symptom};
 
 impl Past {
+    /// The largest extent that the record has of a symptom.
+    pub fn extent_of(&self, target: &str, symptom: &Symptom) -> Option<Share> {
+        self.bug_with(target, symptom)?.extents.get(&symptom.title).copied()
+    }
+
     pub fn parts(&self) -> impl Iterator<Item = &Bug> {
         self.bugs.iter().flat_map(Bug::parts)
     }
@@ -33,7 +39,7 @@ impl Bug {
         let mut tested_by_kind = BTreeMap::new();
         let mut by_runs: BTreeMap<_, Vec<Symptom>> = BTreeMap::new();
         for symptom in std::mem::take(&mut self.symptoms) {
-            let showing = own.iter().filter(|one| is_same(&one.symptom, &symptom));
+            let showing = own.iter().filter(|one| one.symptom == symptom);
             let runs = BTreeSet::from_iter(showing.map(|one| one.row.planned.run));
             let tested = tested_by_kind
                 .entry(symptom.kind.clone())

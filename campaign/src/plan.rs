@@ -10,6 +10,7 @@ use history::MissingFault;
 use internal::is_zero;
 use internal::lists::Order;
 use jiff::civil::Date;
+use judge::Ledger;
 use judge::crash_test::SweepFigures;
 use serde::{Deserialize, Serialize};
 
@@ -17,13 +18,13 @@ use super::baseline::Purpose;
 use super::exploration::{Exploration, RunCoverage, Step};
 use super::old_build::Baseline;
 use super::past::Past;
-use super::requirements::Fulfilment;
+use super::share::Share;
 use super::speed::Measure;
-use super::symptom::{IncidentSummary, Symptom, is_same};
+use super::symptom::{IncidentSummary, Symptom};
 use judge::text::{commit, fault_name, plural, prefixed};
 
 /// The format of plans, results and summaries.
-pub const SCHEMA: u32 = 3;
+pub const SCHEMA: u32 = 4;
 
 /// The `kind` of a known failure begins with this if the entry also accepts it as a regression.
 const REGRESSION: &str = "regression:";
@@ -90,9 +91,6 @@ pub struct PlanHeader {
     /// How much slower than its baseline a build may be, in percent.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub limits: BTreeMap<Measure, f64>,
-    /// Only in a summary: the known symptoms that the baseline is proven not to have, by their cells. They count as not known there.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub regressions: BTreeMap<String, Vec<Symptom>>,
 }
 
 impl PlanHeader {
@@ -121,9 +119,6 @@ impl PlanHeader {
 
     /// The entry that tolerates it for the longest time.
     pub fn entry_for(&self, cell: &Cell, symptom: &Symptom) -> Option<&Known> {
-        if self.regressions.get(&cell.name).into_iter().flatten().any(|other| is_same(other, symptom)) {
-            return None;
-        }
         self.known_in(cell).filter(|known| known.covers(symptom)).max_by_key(|known| known.until)
     }
 
@@ -376,9 +371,9 @@ pub struct RunResult {
     /// What the judge could neither excuse nor prove, one for each symptom.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub doubts: Vec<IncidentSummary>,
-    /// Set if it has a violation, and its verdict says what else it has tested.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub requirements: Option<Fulfilment>,
+    /// Each requirement and check. Only open entries have their explanation.
+    #[serde(default)]
+    pub ledger: Ledger,
     /// What a crash test has found only on a strict disk, which the user has not asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub on_strict_disk: Vec<Symptom>,
@@ -522,6 +517,11 @@ pub struct Figures {
     /// The median time from the end of a fault until both were served, also of faults after which they never were.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub served_after_heal_ms: Option<f64>,
+    /// The requests outside of faults that failed or timed out, by function. Of an upgrade, those after it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_requests: Option<BTreeMap<String, Share>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_requests_before_upgrade: Option<BTreeMap<String, Share>>,
     /// How often a node was killed because it had ignored its stop signal. Of a crash test, those of its first recording.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub forced_stops: Option<u64>,

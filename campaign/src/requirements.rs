@@ -1,48 +1,49 @@
-//! What a run with a violation has tested besides. Its outcome does not say that, and a known failure excuses only itself.
+//! What the ledger of a run leaves open besides its failures, and which other runs make up for that.
+//!
+//! **A run makes up for another one only by showing the same requirement.** A known failure excuses only itself.
 
+use checker::RunOutcome;
+use checker::assertions::covers;
+use judge::ledger::{Entry, Lack, State, Subject};
+use judge::requirement::{Requirement, Step};
 use judge::run_health::NOT_STARTED;
-use serde::{Deserialize, Serialize};
 
+use super::baseline::Purpose;
+use super::exploration::Approach;
 use super::past::has_started;
 use super::plan::RunResult;
 use super::summary::{Row, Status};
 use super::symptom::IncidentSummary;
 
-/// Whether a run with a violation or a doubt has met its requirements. Each text says what is lacking, in a sentence.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "state", content = "detail", rename_all = "kebab-case")]
-pub enum Fulfilment {
-    Met,
-    /// A violation is the cause of the lack, as a crash can be.
-    Prevented(String),
-    /// The run would be `unknown` without its violations.
-    Unmet(String),
-    /// It would be `infrastructure`.
-    Broken(String),
-    /// It has met them, but is an upgrade that decides nothing: its violations of these kinds are those of the baseline.
-    Blamed {
-        reason: String,
-        kinds: Vec<String>,
-    },
-}
-
-impl Fulfilment {
-    /// What is lacking, for whatever cause.
-    pub fn lack(&self) -> Option<&str> {
-        match self {
-            Self::Met => None,
-            Self::Prevented(reason)
-            | Self::Unmet(reason)
-            | Self::Broken(reason)
-            | Self::Blamed { reason, .. } => Some(reason),
-        }
-    }
-}
-
 impl RunResult {
-    /// What counts against it even if all its violations are known.
-    pub fn unexplained_lack(&self) -> Option<&str> {
-        self.requirements.as_ref().filter(|state| !matches!(state, Fulfilment::Prevented(_)))?.lack()
+    /// The worst entry that counts against it even if all its failures are known.
+    pub fn unexplained_lack(&self) -> Option<&Entry> {
+        self.ledger.unexplained().next()
+    }
+
+    /// The open entries of its ledger. A command that fails lacks its success, but has tested as much as one that passes.
+    pub fn lacks(&self) -> impl Iterator<Item = &Entry> {
+        let is_lack = |entry: &&Entry| match (entry.lack(), &entry.subject) {
+            (
+                Some(Lack::Blocked { by, anomaly: Some(_), .. }),
+                Subject::Requirement { requirement: Requirement::Command { .. } },
+            ) => !covers(checker::commands::FAILED, by),
+            (lack, _) => lack.is_some(),
+        };
+        self.ledger.entries.iter().filter(is_lack)
+    }
+
+    /// A check that is violated has examined enough too.
+    fn has_shown(&self, subject: &Subject) -> bool {
+        let mut own = self.ledger.entries.iter().filter(|entry| entry.subject == *subject).peekable();
+        own.peek().is_some() && own.all(|entry| !matches!(entry.state, State::Open { .. }))
+    }
+
+    /// Whether it is an upgrade that has run its course, and has read the data of the baseline.
+    pub(super) fn has_met_old_data(&self) -> bool {
+        [Step::Upgrade.into(), Requirement::OldData]
+            .into_iter()
+            .all(|requirement| self.has_shown(&requirement.into()))
     }
 
     /// Whether it may have had a symptom of this kind that it does not name.
@@ -50,15 +51,53 @@ impl RunResult {
         let mut symptoms = self.anomalies.iter().map(|one| &one.symptom);
         symptoms.any(|symptom| symptom.is_unlisted() || symptom.is_unnamed_test() && symptom.kind == kind)
     }
+
+    /// Whether a function has been tried, and has never worked. No budget and no choice of a workload explains that.
+    fn has_never_served(&self, entry: &Entry) -> bool {
+        let Subject::Function { name, under_faults: false } = &entry.subject else { return false };
+        let requests = self.figures.failed_requests.as_ref().and_then(|all| all.get(name));
+
+        matches!(entry.lack(), Some(Lack::TooFew { found: 0, .. }))
+            && requests.is_some_and(|requests| requests.fails_more_than(Default::default()))
+    }
+}
+
+/// Whether more of the same test could close the entry.
+pub(super) fn is_low_coverage(entry: &Entry) -> bool {
+    match entry.lack() {
+        Some(Lack::Unseen | Lack::TooFew { .. } | Lack::Unmet | Lack::Idle | Lack::Blocked { .. }) => true,
+        Some(Lack::Interrupted) | None => true,
+        Some(
+            Lack::Untested
+            | Lack::Unanswered
+            | Lack::MissingFault
+            | Lack::Undecided
+            | Lack::Starved
+            | Lack::Unfinished
+            | Lack::FailedFast
+            | Lack::Broken,
+        ) => false,
+    }
+}
+
+/// A clause.
+pub fn name_of(subject: &Subject) -> String {
+    match subject {
+        Subject::Requirement { requirement } => requirement.to_string(),
+        Subject::Function { name, under_faults: false } => format!("enough `{name}` succeed"),
+        Subject::Function { name, under_faults: true } => format!("enough `{name}` succeed under faults"),
+        Subject::Fault { name } => format!("`{name}` is verified"),
+        Subject::Check { name } => format!("the check `{name}` has a result"),
+        Subject::Stated | Subject::Wait | Subject::Harness | Subject::End => "the run is complete".to_owned(),
+    }
 }
 
 impl Row {
     /// Whether it has met all its requirements, and has no failure but known ones.
     pub fn is_green(&self) -> bool {
-        let requirements = self.result.as_ref().and_then(|result| result.requirements.as_ref());
-        match self.status {
-            Status::Known => requirements.is_none_or(|state| *state == Fulfilment::Met),
-            status => status == Status::Passed,
+        match (self.status, &self.result) {
+            (Status::Known, Some(result)) => result.lacks().all(|entry| self.labels.forgives(result, entry)),
+            (status, _) => status == Status::Passed,
         }
     }
 
@@ -68,20 +107,97 @@ impl Row {
             return has_started(self);
         }
         let Some(result) = &self.result else { return false };
-        if self.status == Status::Passed {
+        if Status::of_code(result.code) == Status::Passed && result.doubts.is_empty() {
             return true;
         }
 
-        let has_tested = match &result.requirements {
-            Some(Fulfilment::Met) => true,
-            Some(Fulfilment::Blamed { kinds, .. }) => kinds.iter().all(|blamed| blamed != kind),
-            Some(Fulfilment::Prevented(_) | Fulfilment::Unmet(_) | Fulfilment::Broken(_)) => false,
-            None => self.status == Status::Known,
+        // A doubt with a symptom hides only its own kind, unless it fails the run.
+        let is_harmless = |doubt: &IncidentSummary| {
+            doubt.has_symptom() && self.status >= Status::Known && doubt.symptom.kind != kind
+        };
+        let has_failed = result.outcome == RunOutcome::Violation || !result.doubts.is_empty();
+        has_failed
+            && result.lacks().next().is_none()
+            && result.doubts.iter().all(is_harmless)
+            && !result.may_omit(kind)
+    }
+
+    /// Its result, if its figures say something about its build.
+    pub(super) fn measured(&self) -> Option<&RunResult> {
+        self.result.as_ref().filter(|_| has_started(self) && !self.is_cut_off())
+    }
+
+    /// Whether the user has asked for its requirements. Those of a variant are only the choice of an exploration.
+    pub(super) fn is_as_described(&self) -> bool {
+        self.planned.step.as_ref().is_none_or(|step| step.approach == Approach::Default)
+    }
+
+    fn shows(&self, other: &Row, entry: &Entry) -> bool {
+        let Some(result) = &self.result else { return false };
+        let is_comparable = match &entry.subject {
+            Subject::Stated => false,
+            Subject::Requirement { requirement: Requirement::Workload | Requirement::Results } => {
+                self.planned.cell.workload == other.planned.cell.workload
+            }
+            _ => true,
         };
 
-        // A known doubt hides only its own kind.
-        let is_harmless =
-            |doubt: &IncidentSummary| self.status == Status::Known && doubt.symptom.kind != kind;
-        has_tested && result.doubts.iter().all(is_harmless) && !result.may_omit(kind)
+        // Some entries name what a seed has chosen, such as the nodes of an outage.
+        let is_same_test = self.planned.cell.name == other.planned.cell.name;
+        is_comparable && result.has_shown(&entry.subject)
+            || is_same_test && self.status.is_decided() && result.lacks().next().is_none()
+    }
+}
+
+/// An entry that no run of its target has closed.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct Unshown<'a> {
+    pub row: &'a Row,
+    pub entry: &'a Entry,
+}
+
+impl<'a> Unshown<'a> {
+    /// Joins the ledgers of the runs of one target. It has each subject once.
+    pub(super) fn among(rows: &[&'a Row]) -> Vec<Self> {
+        let is_planned_test = |row: &&Row| row.is_as_described() && row.planned.purpose.is_none();
+        let has_had_its_time =
+            rows.iter().any(|row| is_planned_test(row) && row.result.is_some() && !row.is_cut_off());
+
+        let mut all: Vec<Self> = Vec::new();
+        for &row in rows.iter().filter(|row| matches!(row.status, Status::LowCoverage | Status::Known)) {
+            let Some(result) = row.result.as_ref().filter(|_| row.planned.purpose != Some(Purpose::Speed))
+            else {
+                continue;
+            };
+
+            // The budget always ends in some run, which matters only if the target has no other default run.
+            let is_owed =
+                row.is_as_described() && (!row.is_cut_off() || is_planned_test(&row) && !has_had_its_time);
+            for entry in result.lacks().filter(|entry| !row.labels.forgives(result, entry)) {
+                let one = Self { row, entry };
+                let is_listed = |other: &Self| {
+                    other.entry.subject == entry.subject
+                        && other.blocker().is_some() == one.blocker().is_some()
+                };
+
+                let counts = is_owed || result.has_never_served(entry);
+                if counts && !all.iter().any(is_listed) && !rows.iter().any(|other| other.shows(row, entry)) {
+                    all.push(one);
+                }
+            }
+        }
+        all
+    }
+
+    /// The known failure that has blocked it.
+    pub fn blocker(&self) -> Option<&'a IncidentSummary> {
+        let Some(Lack::Blocked { by, anomaly: Some(id), .. }) = self.entry.lack() else { return None };
+        let all = &self.row.result.as_ref()?.anomalies;
+        all.iter().find(|one| one.id == *id).or_else(|| all.iter().find(|one| one.symptom.kind == *by))
+    }
+
+    /// Whether the end of the budget may be its cause.
+    pub(super) fn lacks_time(&self) -> bool {
+        self.row.is_cut_off() && !self.row.result.iter().any(|result| result.has_never_served(self.entry))
     }
 }

@@ -8,11 +8,12 @@ use std::cmp::Reverse;
 use checker::RunOutcome;
 use internal::lists::Order;
 
-use super::age::{Repeats, SymptomAge};
+use super::age::SymptomAge;
 use super::baseline::Purpose;
 use super::bug::{Bug, Gone};
 use super::past::Past;
 use super::plan::{PlanHeader, PlannedRun};
+use super::repeats::Repeats;
 use super::summary::{Row, Status};
 use super::symptom::RunSymptom;
 
@@ -20,17 +21,6 @@ use super::symptom::RunSymptom;
 const FOR_RATE: u32 = 5;
 /// A run is not repeated any more after so many retests that neither showed its bug nor passed.
 pub const MOST_IN_VAIN: usize = 3;
-
-/// What a retest is for, the most urgent first.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Need {
-    /// The age of a symptom that fails the campaign, or does so if it is a regression.
-    Answer,
-    /// The rate of a symptom, or the proof that it is gone.
-    Record,
-    /// The age of a symptom that is only listed.
-    Listing,
-}
 
 impl PlanHeader {
     /// The number of the planned run that the run with this number repeats, if it is a retest.
@@ -54,55 +44,105 @@ impl PlanHeader {
         self.on_baseline(&retest).filter(|_| is_even).unwrap_or(retest)
     }
 
-    /// The next retest for one of the symptoms; `None` if none needs one. `ended` and `running` are the runs of this campaign.
+    /// The next run that the comparison with a baseline needs for its answer: a default run on the baseline, or a repeat.
+    /// `ended` and `running` are the runs of this campaign.
+    pub fn next_comparison(
+        &self,
+        ended: &[Row],
+        running: &[PlannedRun],
+        fits: impl Fn(&PlannedRun) -> bool,
+    ) -> Option<PlannedRun> {
+        let begun = ended.iter().map(|row| &row.planned).chain(running);
+        let lacks_counterpart = |run: &&PlannedRun| {
+            self.is_on_both_builds(run)
+                && self.tries_on_baseline(run, ended).is_some_and(|tries| tries < MOST_IN_VAIN)
+                && self.running_repeats(run, true, running) == 0
+        };
+
+        let ages = SymptomAge::all(self, ended);
+        let deciding = ages.iter().filter(|age| age.can_fail() && !age.is_settled_by(&ages));
+        let wanted = begun
+            .filter(lacks_counterpart)
+            .map(|run| (run, true))
+            .chain(self.repeats_for(deciding, ended, running));
+        self.first_of(wanted, ended, running, fits)
+    }
+
+    /// The next retest: for the answer, then for the rate of a bug or the proof that it is gone, and last for the age of a symptom
+    /// that is only listed.
     pub fn next_retest(
         &self,
         ended: &[Row],
         running: &[PlannedRun],
         fits: impl Fn(&PlannedRun) -> bool,
     ) -> Option<PlannedRun> {
-        let used = Vec::from_iter(ended.iter().map(|row| &row.planned).chain(running).map(|run| run.run));
-        let begun = |run: &PlannedRun, on_baseline: bool| {
-            running.iter().filter(|other| self.repeats(other, run, on_baseline)).count() as u32
-        };
-
-        let mut wanted = Vec::new();
-        let ages = SymptomAge::all(self, ended);
-        for age in ages.iter().filter(|age| age.is_unfinished()) {
-            let Some(row) = ended.iter().find(|row| row.planned.run == age.run) else { continue };
-            let need = if age.can_fail() && !age.is_settled_by(&ages) { Need::Answer } else { Need::Listing };
-
-            // A symptom that repeats is the closest to a proof, so a short campaign stays with it.
-            let Repeats { here, baseline, .. } = age.repeats;
-            let distance =
-                (here.runs - here.failed, Reverse(here.runs + baseline.runs), age.tolerance, age.run);
-
-            // The builds take turns. The baseline begins, because one failure there ends the comparison.
-            for (on_baseline, rate, missing) in
-                [(true, baseline, age.missing[1]), (false, here, age.missing[0])]
-            {
-                let begun = begun(&row.planned, on_baseline);
-                if begun < missing {
-                    wanted.push(((need, Some(distance), rate.runs + begun), &row.planned, on_baseline));
-                }
-            }
+        if let Some(run) = self.next_comparison(ended, running, &fits) {
+            return Some(run);
         }
 
+        let mut wanted = Vec::new();
         let counted = Vec::from_iter(ended.iter().filter(|row| !row.only_compares()).cloned());
         for part in Past::after(self, &counted).parts() {
             let Some((run, needed)) = part.retests_needed(self, &counted) else { continue };
             let made = Vec::from_iter(counted.iter().filter(|row| self.repeats(&row.planned, run, false)));
             let in_vain = made.iter().filter(|row| !part.is_passed_by(row) && !part.is_shown_by(self, row));
 
-            let begun = begun(run, false);
+            let begun = self.running_repeats(run, false, running);
             if begun < needed && in_vain.count() < MOST_IN_VAIN {
-                wanted.push(((Need::Record, None, made.len() as u32 + begun), run, false));
+                wanted.push((made.len() as u32 + begun, run));
             }
         }
+        wanted.order_by_key(|(made, _)| *made);
 
+        let listed = self.repeats_for(SymptomAge::all(self, ended).iter(), ended, running);
+        self.first_of(wanted.into_iter().map(|(_, run)| (run, false)).chain(listed), ended, running, fits)
+    }
+
+    /// The runs to repeat, the most urgent first, each with whether that is on the baseline.
+    fn repeats_for<'a, 'b>(
+        &self,
+        ages: impl Iterator<Item = &'b SymptomAge>,
+        ended: &'a [Row],
+        running: &[PlannedRun],
+    ) -> Vec<(&'a PlannedRun, bool)> {
+        let mut wanted = Vec::new();
+        for age in ages.filter(|age| age.is_unfinished()) {
+            let Some(row) = ended.iter().find(|row| row.planned.run == age.run) else { continue };
+
+            // One run on the baseline often ends a comparison. Otherwise a symptom that repeats is the closest to a proof, so a short
+            // campaign stays with it.
+            let Repeats { here, baseline, .. } = age.repeats;
+            let distance =
+                (here.runs - here.failed, Reverse(here.runs + baseline.runs), age.tolerance, age.run);
+
+            for (on_baseline, rate, missing) in
+                [(true, baseline, age.missing[1]), (false, here, age.missing[0])]
+            {
+                let begun = self.running_repeats(&row.planned, on_baseline, running);
+                let is_first = on_baseline && rate.runs + begun == 0;
+                if begun < missing {
+                    wanted.push(((!is_first, distance, rate.runs + begun), &row.planned, on_baseline));
+                }
+            }
+        }
         wanted.order_by_key(|(urgency, ..)| *urgency);
-        let (_, run, on_baseline) = wanted.into_iter().find(|(_, run, _)| fits(run))?;
+        wanted.into_iter().map(|(_, run, on_baseline)| (run, on_baseline)).collect()
+    }
+
+    fn first_of<'a>(
+        &self,
+        mut wanted: impl Iterator<Item = (&'a PlannedRun, bool)>,
+        ended: &[Row],
+        running: &[PlannedRun],
+        fits: impl Fn(&PlannedRun) -> bool,
+    ) -> Option<PlannedRun> {
+        let (run, on_baseline) = wanted.find(|(run, _)| fits(run))?;
+        let used = Vec::from_iter(ended.iter().map(|row| &row.planned).chain(running).map(|run| run.run));
         self.unused_retest(run, on_baseline, &used)
+    }
+
+    fn running_repeats(&self, run: &PlannedRun, on_baseline: bool, running: &[PlannedRun]) -> u32 {
+        running.iter().filter(|other| self.repeats(other, run, on_baseline)).count() as u32
     }
 
     /// Whether a run is a retest of another one, with the tested build or with the baseline.

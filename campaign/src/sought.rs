@@ -4,10 +4,11 @@
 
 use std::cmp::Reverse;
 
-use super::age::{Standing, SymptomAge};
+use super::age::SymptomAge;
 use super::bug::Bug;
 use super::plan::PlannedRun;
 use super::rate::Rate;
+use super::repeats::Standing;
 use super::summary::Summary;
 use super::symptom::Symptom;
 

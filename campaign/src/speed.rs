@@ -198,7 +198,7 @@ impl Speed {
 
 impl Ratios {
     /// So many comparisons share the risk of the joint interval.
-    fn of(mut ratios: Vec<f64>, comparisons: usize) -> Self {
+    pub fn of(mut ratios: Vec<f64>, comparisons: usize) -> Self {
         ratios.sort_by(f64::total_cmp);
         let pairs = ratios.len();
 
@@ -217,7 +217,7 @@ impl Ratios {
         self.trend(self.joint_interval) == Some(Trend::Worse)
     }
 
-    fn trend(&self, interval: Option<[f64; 2]>) -> Option<Trend> {
+    pub fn trend(&self, interval: Option<[f64; 2]>) -> Option<Trend> {
         let (ratio, [low, high]) = self.ratio.zip(interval)?;
         Some(match () {
             () if low > 1.0 && ratio > NOTABLE_RATIO => Trend::Worse,
@@ -226,7 +226,7 @@ impl Ratios {
         })
     }
 
-    fn exceeds(&self, limit_percent: f64, interval: Option<[f64; 2]>) -> bool {
+    pub fn exceeds(&self, limit_percent: f64, interval: Option<[f64; 2]>) -> bool {
         let most = 1.0 + limit_percent / 100.0;
         self.ratio.zip(interval).is_some_and(|(ratio, [low, _])| ratio > most && low > 1.0)
     }

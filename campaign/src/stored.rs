@@ -5,6 +5,7 @@
 
 mod causes;
 mod known;
+mod ledger;
 mod options;
 mod record;
 mod result;
@@ -17,6 +18,7 @@ use serde_json::Value;
 
 use self::known::Entries;
 use super::age::SymptomAge;
+use super::labels::Labels;
 use super::plan::{PlanHeader, PlannedRun, RunResult, SCHEMA};
 use super::summary::{Row, Status, Summary};
 use judge::ReadError;
@@ -77,25 +79,45 @@ pub fn read_summary(path: &Path) -> Result<Summary, ReadError> {
 pub fn open_summary(text: &str) -> Result<Summary, ReadError> {
     let mut summary = match format_of(text)? {
         1 => first_summary(text)?,
-        2 => parsed(text)?,
+        2 => with_ledgers(&parsed(text)?)?,
+        3 => return Ok(numbered(with_ledgers(&parsed(text)?)?)),
         _ => return parsed(text),
     };
 
     let compared = summary.comparison.iter_mut().flat_map(|comparison| &mut comparison.runs);
     for result in summary.runs.iter_mut().chain(compared).flat_map(|row| &mut row.result) {
-        result.schema = SCHEMA;
         causes::convert_result(result);
     }
     causes::convert_record(&mut summary.plan.past, &summary.runs);
+    Ok(numbered(summary))
+}
+
+fn numbered(mut summary: Summary) -> Summary {
+    let compared = summary.comparison.iter_mut().flat_map(|comparison| &mut comparison.runs);
+    for result in summary.runs.iter_mut().chain(compared).flat_map(|row| &mut row.result) {
+        result.schema = SCHEMA;
+    }
 
     summary.plan.schema = SCHEMA;
-    Ok(Summary { schema: SCHEMA, ..summary })
+    Summary { schema: SCHEMA, ..summary }
+}
+
+fn with_ledgers(file: &Value) -> Result<Summary, ReadError> {
+    let mut summary = Summary::deserialize(file).map_err(invalid)?;
+    ledger::add_regressions(&mut summary.runs, &file["plan"]);
+
+    let compared = summary.comparison.iter_mut().flat_map(|comparison| &mut comparison.runs);
+    let stored = items(&file["runs"]).iter().chain(items(&file["comparison"]["runs"]));
+    for (row, stored) in summary.runs.iter_mut().chain(compared).zip(stored) {
+        row.result.iter_mut().for_each(|result| ledger::add(result, &stored["result"]));
+    }
+    Ok(summary)
 }
 
 fn first_summary(text: &str) -> Result<Summary, ReadError> {
     let mut file: Value = parsed(text)?;
     let mut entries = Entries::take(file.get_mut("plan"));
-    let mut summary = Summary::deserialize(&file).map_err(invalid)?;
+    let mut summary = with_ledgers(&file)?;
     entries.note(&file);
 
     let compared = summary.comparison.iter_mut().flat_map(|comparison| &mut comparison.runs);
@@ -134,8 +156,12 @@ fn results_in(directory: &Path) -> Result<Vec<StoredResult>, ReadError> {
         let mut result = parsed(line)?;
 
         let mut stored = Value::Null;
+        if format <= 3 {
+            let line = parsed(line)?;
+            ledger::add(&mut result, &line);
+            stored = if format == 1 { line } else { stored };
+        }
         if format == 1 {
-            stored = parsed(line)?;
             result::convert(&mut result, &stored, Some(directory));
         }
         if format <= 2 {
@@ -177,7 +203,13 @@ fn first_plan(text: &str, results: &[StoredResult]) -> Result<(PlanHeader, Vec<P
 
 /// A row for each result, and then one without a result for each planned run. They have no status yet.
 fn rows(header: &PlanHeader, runs: &[PlannedRun], results: &[StoredResult]) -> Vec<Row> {
-    let row = |planned, result| Row { planned, status: Status::NotRun, flaky: false, result };
+    let row = |planned, result| Row {
+        planned,
+        status: Status::NotRun,
+        flaky: false,
+        result,
+        labels: Labels::default(),
+    };
     let planned = |number: u32| match header.retested_by(number) {
         Some(origin) => Some(header.retest(runs.get(origin as usize - 1)?, number)),
         None => runs.get((number as usize).checked_sub(1)?).cloned(),

@@ -4,14 +4,18 @@ use std::collections::BTreeMap;
 
 use checker::RunOutcome;
 use history::MissingFault;
+use judge::run_health::NOT_STARTED;
+use judge::text::first_sentences;
 use serde::{Deserialize, Serialize};
 
-use super::baseline::Comparison;
+use super::baseline::{Comparison, Purpose};
 use super::exploration::Tried;
 use super::goals::Goal;
+use super::labels::Labels;
 use super::list::ListRecord;
-use super::plan::{Night, PlanHeader, PlannedRun, RunResult};
-use super::requirements::Fulfilment;
+use super::plan::{Known, Night, PlanHeader, PlannedRun, RunResult};
+use super::requirements::is_low_coverage;
+use super::symptom::{IncidentSummary, Symptom};
 use judge::build::Build;
 
 /// What became of a planned run, the worst first.
@@ -44,7 +48,7 @@ pub enum Status {
     /// Only known failures, and no lack that they do not explain.
     #[strum(to_string = "known to fail")]
     Known,
-    /// A run of an exploration that has covered too little. The coverage of the whole night counts instead.
+    /// A run of an exploration that has covered too little. Another run has to show what it lacks.
     #[strum(to_string = "with low coverage")]
     LowCoverage,
     /// The expected outcome.
@@ -61,24 +65,48 @@ impl Status {
         matches!(self, Self::Failed | Self::Known | Self::Passed)
     }
 
-    /// What a result means. The plan names the known failures.
+    /// What a result means by itself. The plan names the known failures.
     pub fn of(plan: &PlanHeader, planned: &PlannedRun, result: Option<&RunResult>) -> Self {
         let Some(result) = result else { return Self::NotRun };
-        let is_low = result.coverage.as_ref().is_some_and(|coverage| coverage.is_low);
+        Self::with(plan, planned, result, &Labels::by_record(plan, &planned.cell, result))
+    }
+
+    fn with(plan: &PlanHeader, planned: &PlannedRun, result: &RunResult, labels: &Labels) -> Self {
+        if has_no_baseline(planned, result) {
+            return Self::LowCoverage;
+        }
+
+        let symptoms = result.symptoms();
+        let is_excused = result.outcome == RunOutcome::Violation
+            && !symptoms.is_empty()
+            && symptoms.iter().all(|symptom| labels.excuses(plan, &planned.cell, symptom));
+
+        let lacks =
+            Vec::from_iter(result.ledger.unexplained().filter(|entry| !labels.forgives(result, entry)));
+        let is_low = result
+            .coverage
+            .as_ref()
+            .is_some_and(|run| run.is_cut_off || lacks.iter().all(|entry| is_low_coverage(entry)));
+
+        let mut seen = symptoms.iter().chain(result.doubts.iter().map(|doubt| &doubt.symptom));
+        let without_failures = match lacks.first() {
+            Some(entry) if entry.outcome() == RunOutcome::Infrastructure => Self::Infrastructure,
+            Some(_) if is_low => Self::LowCoverage,
+            Some(_) => Self::Unknown,
+            None if seen.all(|symptom| labels.of_baseline.contains(symptom)) => Self::Passed,
+            None => Self::Known,
+        };
 
         let status = match Self::of_code(result.code) {
-            Self::Failed if is_known(plan, planned, result) => match result.requirements {
-                Some(Fulfilment::Broken(_)) => Self::Infrastructure,
-                Some(Fulfilment::Unmet(_) | Fulfilment::Blamed { .. }) => Self::Unknown,
-                Some(Fulfilment::Met | Fulfilment::Prevented(_)) | None => Self::Known,
-            },
-            Self::Unknown if !result.doubts.is_empty() && result.requirements == Some(Fulfilment::Met) => {
-                Self::Known
-            }
+            Self::Failed if is_excused => without_failures,
+            Self::Unknown if !result.doubts.is_empty() || !lacks.is_empty() => without_failures,
             status => status,
         };
-        let status = if status == Self::Unknown && is_low { Self::LowCoverage } else { status };
-        if result.new_doubts(plan, &planned.cell).is_empty() { status } else { status.min(Self::Unknown) }
+        if new_doubts(plan, planned, result, labels).next().is_some() {
+            status.min(Self::Unknown)
+        } else {
+            status
+        }
     }
 
     /// What the exit code of a run means.
@@ -103,9 +131,54 @@ pub struct Row {
     pub flaky: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<RunResult>,
+    #[serde(flatten)]
+    pub labels: Labels,
 }
 
 impl Row {
+    /// A run as it counts before any comparison with a baseline.
+    pub fn new(plan: &PlanHeader, planned: PlannedRun, result: Option<RunResult>) -> Self {
+        let labels = result.as_ref().map(|result| Labels::by_record(plan, &planned.cell, result));
+        let mut row =
+            Self { planned, status: Status::NotRun, flaky: false, result, labels: Labels::default() };
+        row.relabel(plan, labels.unwrap_or_default());
+        row
+    }
+
+    /// Also makes the result describe a failure that is not excused, if it has one.
+    pub(super) fn relabel(&mut self, plan: &PlanHeader, labels: Labels) {
+        if let Some(result) = &mut self.result {
+            result.put_unknown_first(&|symptom| labels.excuses(plan, &self.planned.cell, symptom));
+            self.status = Status::with(plan, &self.planned, result, &labels);
+        }
+        self.labels = labels;
+    }
+
+    /// The known entry that excuses one of its symptoms.
+    pub fn entry_for<'a>(&self, plan: &'a PlanHeader, symptom: &Symptom) -> Option<&'a Known> {
+        plan.entry_for(&self.planned.cell, symptom).filter(|_| !self.labels.regressions.contains(symptom))
+    }
+
+    /// Its doubts that nothing excuses.
+    pub fn new_doubts(&self, plan: &PlanHeader) -> Vec<&IncidentSummary> {
+        self.result.iter().flat_map(|result| new_doubts(plan, &self.planned, result, &self.labels)).collect()
+    }
+
+    /// Whether it is an upgrade whose baseline did not start. That says nothing about the new build.
+    pub fn has_no_baseline(&self) -> bool {
+        self.result.as_ref().is_some_and(|result| has_no_baseline(&self.planned, result))
+    }
+
+    /// Why it has not passed, apart from its failures, without a full stop.
+    pub fn reason(&self) -> &str {
+        let Some(result) = &self.result else { return "" };
+        let has_failure = result.outcome == RunOutcome::Violation || !result.doubts.is_empty();
+        let lack = result.unexplained_lack().or_else(|| result.lacks().next()).filter(|_| has_failure);
+
+        let text = lack.map(|entry| &entry.explanation).or(result.headline.as_ref());
+        text.map_or_else(|| first_sentences(&result.reason, 1).0, String::as_str).trim_end_matches('.')
+    }
+
     /// The build that it tested. `commit` is that of its campaign.
     pub(super) fn build(&self, commit: &str) -> Option<Build> {
         Some(self.result.as_ref()?.build(&self.planned, commit))
@@ -133,8 +206,7 @@ impl Row {
 pub struct Summary {
     /// The number of its format.
     pub schema: u32,
-    /// The worst status of all runs; at best `unknown` if the plan lacks a required fault, or if an exploration has
-    /// covered too little.
+    /// See [`Self::decide`].
     pub outcome: Status,
     /// The header of the plan. Its known failures, nights and past include this campaign.
     pub plan: PlanHeader,
@@ -203,8 +275,20 @@ pub fn by_cell<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Groups<'a> {
     group_by(rows, |row| &row.planned.cell.name)
 }
 
-/// Whether every symptom of the run is a known failure on the date of the plan.
-fn is_known(plan: &PlanHeader, planned: &PlannedRun, result: &RunResult) -> bool {
-    let has_anomalies = result.outcome == RunOutcome::Violation && !result.kinds.is_empty();
-    has_anomalies && result.symptoms().iter().all(|symptom| plan.tolerates(&planned.cell, symptom))
+fn new_doubts<'a>(
+    plan: &PlanHeader,
+    planned: &PlannedRun,
+    result: &'a RunResult,
+    labels: &Labels,
+) -> impl Iterator<Item = &'a IncidentSummary> {
+    result
+        .doubts
+        .iter()
+        .filter(|doubt| !doubt.has_symptom() || !labels.excuses(plan, &planned.cell, &doubt.symptom))
+}
+
+fn has_no_baseline(planned: &PlannedRun, result: &RunResult) -> bool {
+    planned.purpose == Some(Purpose::Upgrade)
+        && !planned.on_baseline
+        && result.kind.as_deref() == Some(NOT_STARTED)
 }

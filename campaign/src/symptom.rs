@@ -10,6 +10,7 @@ use judge::incident::Doubt;
 use serde::{Deserialize, Serialize};
 
 use super::plan::{Cell, PlanHeader, RunResult};
+use super::share::Share;
 use super::summary::{Row, Status};
 use judge::failure::Failure;
 use judge::requirement::Requirement;
@@ -42,6 +43,12 @@ pub struct IncidentSummary {
     /// Whether a node has failed by itself with the new build of an upgrade, as in a crash.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_of_new_build: bool,
+    /// Whether it is certain that only nodes with the old build have failed in this way.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_old_build: bool,
+    /// How often it occurred; 0 if that was not recorded.
+    #[serde(default, skip_serializing_if = "internal::is_zero")]
+    pub count: u64,
     /// The time from the start of the load to its earliest proof, in seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detected_s: Option<f64>,
@@ -88,6 +95,11 @@ impl Proofs {
 }
 
 impl IncidentSummary {
+    /// Its extent, or else the number of its occurrences.
+    pub fn share(&self) -> Share {
+        self.extent.filter(|extent| extent.affected > 0).map_or(Share::times(self.count.max(1)), Share::from)
+    }
+
     /// A doubt that only stands for an open requirement has none, so no known entry covers it.
     pub fn has_symptom(&self) -> bool {
         self.because.is_none_or(Doubt::has_symptom)
@@ -128,11 +140,6 @@ impl RunResult {
         self.outcome == RunOutcome::Violation || self.kind.is_some() || !self.doubts.is_empty()
     }
 
-    /// Its doubts that no known entry covers.
-    pub fn new_doubts<'a>(&'a self, plan: &PlanHeader, cell: &Cell) -> Vec<&'a IncidentSummary> {
-        self.doubts.iter().filter(|doubt| !plan.tolerates_doubt(cell, doubt)).collect()
-    }
-
     /// The fault whose lack one of its doubts stands for. That lack was certain before the run began.
     pub fn missing_fault_of(&self, doubt: &IncidentSummary) -> Option<&MissingFault> {
         let is_named = |missing: &&MissingFault| {
@@ -159,6 +166,9 @@ impl RunResult {
 
     /// Limits its size, without changing its status. Every failure keeps its symptom, and unknown ones keep their evidence first.
     pub fn abridge(&mut self, is_tolerated: &dyn Fn(&Symptom) -> bool) {
+        let closed = self.ledger.entries.iter_mut().filter(|entry| entry.lack().is_none());
+        closed.for_each(|entry| entry.explanation.clear());
+
         self.doubts.order_by_key(|one| one.has_symptom() && is_tolerated(&one.symptom));
         for one in self.doubts.iter_mut().skip(MOST_EXPLAINED) {
             one.explanation.clear();
@@ -178,17 +188,6 @@ impl RunResult {
             }
         }
     }
-}
-
-impl PlanHeader {
-    pub fn tolerates_doubt(&self, cell: &Cell, doubt: &IncidentSummary) -> bool {
-        doubt.has_symptom() && self.tolerates(cell, &doubt.symptom)
-    }
-}
-
-/// Whether two symptoms are one.
-pub(super) fn is_same(one: &Symptom, other: &Symptom) -> bool {
-    one == other
 }
 
 impl Cell {
@@ -221,30 +220,39 @@ impl<'a> RunSymptom<'a> {
         all
     }
 
+    /// Without those of the baseline.
     pub fn of_run(plan: &PlanHeader, row: &'a Row) -> Vec<Self> {
+        let of_status = Self {
+            row,
+            symptom: Symptom { kind: row.status.name().to_owned(), ..Symptom::default() },
+            status: row.status,
+            incident: None,
+        };
+        let Some(result) = row.result.as_ref().filter(|_| !row.has_no_baseline()) else {
+            return vec![of_status];
+        };
+
         let mut all = Vec::new();
         for (symptom, incident) in symptoms_besides_doubts(row) {
             let mut one = Self { row, symptom, status: row.status, incident };
-            if one.is_anomaly() && plan.tolerates(one.cell(), &one.symptom) {
+            if one.is_anomaly() && row.entry_for(plan, &one.symptom).is_some() {
                 one.status = Status::Known;
             }
             all.push(one);
         }
 
         // No other symptom says why a run with only known failures does not count as such.
-        let has_lack = row.result.as_ref().is_some_and(|result| {
-            result.new_doubts(plan, &row.planned.cell).is_empty() && result.unexplained_lack().is_some()
-        });
-        if has_lack && !row.status.is_decided() {
-            let symptom = Symptom { kind: row.status.name().to_owned(), ..Symptom::default() };
-            all.push(Self { row, symptom, status: row.status, incident: None });
+        let has_lack = row.new_doubts(plan).is_empty() && result.unexplained_lack().is_some();
+        if has_lack && !row.status.is_decided() && all.iter().all(Self::is_anomaly) {
+            all.push(of_status);
         }
 
-        for doubt in row.result.iter().flat_map(|result| &result.doubts) {
-            let status =
-                if plan.tolerates_doubt(&row.planned.cell, doubt) { Status::Known } else { Status::Unknown };
+        for doubt in &result.doubts {
+            let is_known = doubt.has_symptom() && row.entry_for(plan, &doubt.symptom).is_some();
+            let status = if is_known { Status::Known } else { Status::Unknown };
             all.push(Self { row, symptom: doubt.symptom.clone(), status, incident: Some(doubt) });
         }
+        all.retain(|one| !row.labels.of_baseline.contains(&one.symptom));
         all
     }
 
@@ -292,9 +300,9 @@ impl<'a> RunSymptom<'a> {
     /// What happened, without the remarks of the verdict.
     pub fn sentence(&self) -> String {
         let Some(result) = &self.row.result else { return "There is no result.".to_owned() };
-        if let Some(lack) = result.unexplained_lack().filter(|_| self.symptom.kind == self.row.status.name())
-        {
-            return lack.to_owned();
+        let has_failure = result.outcome == RunOutcome::Violation || !result.doubts.is_empty();
+        if has_failure && self.incident.is_none() && self.symptom.kind == self.row.status.name() {
+            return internal::text::capitalized(self.row.reason()) + ".";
         }
 
         match self.incident {
@@ -308,7 +316,7 @@ impl<'a> RunSymptom<'a> {
     }
 }
 
-fn symptoms_besides_doubts(row: &Row) -> Vec<(Symptom, Option<&IncidentSummary>)> {
+pub(super) fn symptoms_besides_doubts(row: &Row) -> Vec<(Symptom, Option<&IncidentSummary>)> {
     let kind = first_kind(row);
     let Some(result) = &row.result else {
         return vec![(Symptom { kind: kind.to_owned(), ..Symptom::default() }, None)];

@@ -1,9 +1,7 @@
-//! `shakedown compare`: what has changed between two campaigns, or between runs: failures, and measurements with an estimate of
-//! their noise.
+//! `shakedown compare`: what has changed between two campaigns, or between runs.
 //!
-//! Measurements are compared cell by cell, as ratios. The noise is estimated from the differences between runs of the same cell in
-//! the same campaign, which have other seeds. It is the half-width of a 95 % confidence interval (Student's t, pooled variance of
-//! logarithms).
+//! It shows the differences that a release check would repeat, and the measurements. All its rules and statistics are those of the
+//! crate `campaign`.
 
 mod measures;
 mod unlike;
@@ -12,19 +10,17 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use ::campaign::{Gone, Past, PlanHeader, PlannedRun, Row, Status, Summary, UNEXPECTED_PASS, by_cell};
+use ::campaign::{
+    Gone, Past, PlanHeader, PlannedRun, Row, Status, Summary, UNEXPECTED_PASS, Worsening, by_cell,
+};
 use harness::campaign;
 use harness::exit::{self, usage};
 use internal::text::count;
 use serde::Serialize;
 
-use self::measures::{MEASURES, Measure, mean};
+use self::measures::{Difference, MEASURES, Measure};
 
-/// Smaller changes are rounding errors.
-const UNCHANGED: f64 = 5e-4;
-/// The quantiles 0.975 of Student's distribution for 1 to 10 degrees of freedom.
-const T: [f64; 10] = [12.71, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306, 2.262, 2.228];
-/// The noise is estimated within each side.
+/// A busier machine slows all runs of one side, so no interval shows that.
 const DRIFT: &str = "The two sides ran at different times. If the machine was busier in one, that looks like a change of the build. \
                      `campaign --baseline` lets the builds take turns.";
 /// The limit for the number of new failures.
@@ -77,6 +73,11 @@ fn print(comparison: &Comparison) {
     for failure in &comparison.new_failures {
         println!("{:>12} {failure}", "new failure");
     }
+    for Worsening { cell, symptom, before, after, is_new_failure } in &comparison.worse {
+        let label = if *is_new_failure { "new failure" } else { "worse" };
+        let text = format!("{cell}: {} ({after} after, {before} before)", symptom.words());
+        println!("{label:>12} {}", reports::printable(&text));
+    }
     for failure in &comparison.gone_failures {
         let known = comparison.gone.iter().find(|gone| gone.failure == *failure);
         let why = known.map_or_else(String::new, |gone| format!(" ({}; {})", gone.state, gone.reason));
@@ -89,7 +90,7 @@ fn print(comparison: &Comparison) {
     let failures = [&comparison.new_failures, &comparison.gone_failures, &comparison.untested_failures];
     if !comparison.is_decided {
         println!("{:>12} unknown, because no run of the later one was decided", "failures:");
-    } else if failures.iter().all(|failures| failures.is_empty()) {
+    } else if failures.iter().all(|failures| failures.is_empty()) && comparison.worse.is_empty() {
         let words = match comparison.unshared_cells {
             0 => "the same in both".to_owned(),
             cells => format!("none is new, but only one side has decided {}", count(cells, "combination")),
@@ -104,21 +105,26 @@ fn print(comparison: &Comparison) {
         return;
     }
 
-    println!("\n{:<16} {:>10} {:>10} {:>8} {:>8}", "measurement", "before", "after", "change", "noise");
+    println!("\n{:<16} {:>10} {:>10} {:>8} {:>6}", "measurement", "before", "after", "change", "pairs");
     comparison.differences.iter().for_each(print_difference);
 
-    if comparison.differences.iter().any(|difference| difference.is_latency) {
-        println!("\nLatency is response time outside of faults, from the invocation to the completion.");
+    if comparison.differences.iter().any(|difference| difference.measurement.starts_with("latency")) {
+        println!(
+            "\nLatency is response time outside of faults. An operation that was not served counts as a timeout."
+        );
     }
     comparison.notes.iter().for_each(|note| println!("{note}"));
     println!("{DRIFT}");
 }
 
 fn print_difference(difference: &Difference) {
-    let Difference { measurement, unit, before, after, change, noise, remark, .. } = difference;
-    let (before, after) = (format!("{before:.1}{unit}"), format!("{after:.1}{unit}"));
-    let noise = noise.map_or_else(|| "?".to_owned(), |noise| format!("±{:.1}%", noise * 100.0));
-    println!("{measurement:<16} {before:>10} {after:>10} {:>+7.1}% {noise:>8}  {remark}", change * 100.0);
+    let Difference { measurement, unit, before, after, change, ratios, remark, .. } = difference;
+    let [before, after] = [before, after].map(|value| format!("{value:.1}{unit}"));
+    println!(
+        "{measurement:<16} {before:>10} {after:>10} {:>+7.1}% {:>6}  {remark}",
+        change * 100.0,
+        ratios.pairs
+    );
 }
 
 /// How much worse a measurement may become, or how many failures may be new.
@@ -149,32 +155,6 @@ impl FromStr for Limit {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
-struct Difference {
-    measurement: &'static str,
-    /// Geometric means over the cells that both campaigns measured.
-    before: f64,
-    after: f64,
-    /// The change as a share: -0.1 for a tenth less.
-    change: f64,
-    /// The noise as a share; `None` without repeated runs of a cell.
-    noise: Option<f64>,
-    cells: usize,
-    remark: String,
-    /// Whether a latency counts operations that were not served as timeouts.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    counts_unserved: bool,
-    #[serde(skip)]
-    is_latency: bool,
-    #[serde(skip)]
-    worse: f64,
-    #[serde(skip)]
-    unit: &'static str,
-    /// Why it cannot show that a limit is kept.
-    #[serde(skip)]
-    blind_spot: Option<&'static str>,
-}
-
 #[derive(Debug, Clone)]
 struct Side {
     /// The tested commit; empty if it is not known.
@@ -202,6 +182,8 @@ struct Comparison {
     /// Failures of the earlier side in cells that the later one has not decided.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     untested_failures: Vec<String>,
+    /// Larger and new symptoms, requirements, failed requests and forced stops, apart from `new_failures`.
+    worse: Vec<Worsening>,
     /// How many cells only one side has decided.
     unshared_cells: usize,
     /// Options and machines that differ. With any, a measurement says nothing about the build.
@@ -225,24 +207,24 @@ impl Comparison {
         let is_tested = |cell: &str| tested.contains(cell);
         let (old, new) = (failures(before), failures(after));
         let named = |(cell, kind): &(&str, &str)| format!("{cell}: {kind}");
+
+        let mut worse = Worsening::between(before, after);
+        worse.retain(|one| !one.is_new_failure || old.contains(&(&one.cell, &one.symptom.kind)));
+
         let mut comparison = Self {
-            schema: 1,
+            schema: 2,
             new_failures: new.difference(&old).map(named).collect(),
             gone_failures: old.difference(&new).filter(|(cell, _)| is_tested(cell)).map(named).collect(),
             gone,
+            worse,
             untested_failures: old.iter().filter(|(cell, _)| !is_tested(cell)).map(named).collect(),
             unshared_cells: decided_cells(before).symmetric_difference(&tested).count(),
             unlike: unlike::between(before, after),
-            differences: MEASURES.iter().filter_map(|measure| difference(measure, before, after)).collect(),
+            differences: MEASURES.iter().filter_map(|measure| measure.difference(before, after)).collect(),
             notes: Vec::new(),
             exit_code: exit::VALID,
             is_decided: !tested.is_empty(),
         };
-        if comparison.differences.iter().any(|difference| difference.counts_unserved) {
-            comparison.notes.push(
-                "Where more operations failed or timed out than before, each counts as a timeout.".to_owned(),
-            );
-        }
         comparison.notes.extend(one_sided(before, after, &comparison.differences));
         if !comparison.unlike.is_empty() {
             let called =
@@ -255,23 +237,31 @@ impl Comparison {
         comparison
     }
 
-    /// Whether a limit is kept. A difference below the noise decides nothing, and nor does one between unlike tests.
+    /// Whether a limit is kept. A difference that may be noise decides nothing, and nor does one between unlike tests.
     fn judge(&mut self, limit: &Limit) -> u8 {
         if limit.name == NEW_FAILURES {
-            let is_kept = self.new_failures.len() as f64 <= limit.most;
+            let of_old_kinds = self.worse.iter().filter(|one| one.is_new_failure).count();
+            let is_kept = (self.new_failures.len() + of_old_kinds) as f64 <= limit.most;
             let code = if is_kept { exit::VALID } else { exit::VIOLATION };
             return if self.is_decided { code } else { exit::UNKNOWN };
         }
         let found = self.differences.iter_mut().find(|difference| difference.measurement == limit.name);
         let Some(difference) = found.filter(|_| self.unlike.is_empty()) else { return exit::UNKNOWN };
-        if difference.worse <= limit.most {
-            let Some(reason) = difference.blind_spot else { return exit::VALID };
-            difference.remark += &format!("; the limit is not decided, because {reason}");
+
+        let Difference { ratios, remark, .. } = difference;
+        if ratios.ratio.is_some_and(|ratio| ratio > 1.0 + limit.most) {
+            *remark += &format!("; past the limit of {:.0} %", limit.most * 100.0);
+            return if ratios.exceeds(limit.most * 100.0, ratios.interval) {
+                exit::VIOLATION
+            } else {
+                exit::UNKNOWN
+            };
+        }
+        if difference.is_partial {
+            *remark += "; the limit is not decided, because a combination has no such figure any more";
             return exit::UNKNOWN;
         }
-        let is_clear = difference.noise.is_some_and(|noise| difference.change.abs() > noise);
-        difference.remark += &format!("; past the limit of {:.0} %", limit.most * 100.0);
-        if is_clear { exit::VIOLATION } else { exit::UNKNOWN }
+        exit::VALID
     }
 }
 
@@ -331,64 +321,9 @@ fn failures(runs: &[Row]) -> BTreeSet<(&str, &str)> {
     failures
 }
 
-fn difference(measure: &Measure, before: &[Row], after: &[Row]) -> Option<Difference> {
-    let values = measure.values(before, after);
-
-    let (mut weights, mut sum, mut old, mut squares, mut free, mut cells) = (0.0, 0.0, 0.0, 0.0, 0, 0);
-    for [a, b] in &values.cells {
-        let weight = 1.0 / (1.0 / a.len() as f64 + 1.0 / b.len() as f64);
-        weights += weight;
-        sum += weight * (mean(b) - mean(a));
-        old += weight * mean(a);
-        squares += deviation(a) + deviation(b);
-        free += a.len() + b.len() - 2;
-        cells += 1;
-    }
-    if cells == 0 {
-        return None;
-    }
-    let (change, old) = (sum / weights, old / weights);
-    let noise = (free > 0).then(|| (t(free) * (squares / free as f64 / weights).sqrt()).exp_m1());
-    let worse = if measure.higher_is_better { (-change).exp_m1() } else { change.exp_m1() };
-    let change_share = change.exp_m1();
-    let remark = match noise {
-        _ if change_share.abs() < UNCHANGED => "unchanged",
-        _ if worse < 0.0 && values.has_more_unserved => "not comparable: more operations may be unserved",
-        None => "unknown noise: no combination has several runs",
-        Some(noise) if change_share.abs() <= noise => "the noise is larger than the difference",
-        Some(_) if worse > 0.0 => "worse",
-        Some(_) => "better",
-    };
-    Some(Difference {
-        measurement: measure.name,
-        before: old.exp(),
-        after: (old + change).exp(),
-        change: change_share,
-        noise,
-        cells,
-        remark: remark.to_owned(),
-        counts_unserved: values.counts_unserved,
-        is_latency: measure.is_latency(),
-        worse,
-        unit: measure.unit,
-        blind_spot: values.blind_spot,
-    })
-}
-
-/// The sum of squared deviations from the mean.
-fn deviation(values: &[f64]) -> f64 {
-    let mean = mean(values);
-    values.iter().map(|value| (value - mean).powi(2)).sum()
-}
-
-/// The quantile 0.975 of Student's distribution, to two digits.
-fn t(free: usize) -> f64 {
-    T.get(free - 1).copied().unwrap_or(1.96 + 2.5 / free as f64)
-}
-
 #[cfg(test)]
 pub(super) mod tests {
-    use ::campaign::{Cell, Figures, RunResult};
+    use ::campaign::{Cell, Figures, IncidentSummary, RunResult, Share, Symptom};
     use checker::RunOutcome;
     use expect_test::expect;
     use harness::campaign::CampaignPlan;
@@ -410,7 +345,7 @@ pub(super) mod tests {
             figures: Figures { ok_per_s: Some(ok_per_s), ..Figures::default() },
             ..campaign::broken_result("".as_ref(), &planned, std::time::Duration::ZERO, "")
         };
-        Row { planned, status: Status::of_code(result.code), flaky: false, result: Some(result) }
+        Row::new(&PlanHeader::default(), planned, Some(result))
     }
 
     fn side(runs: Vec<Row>) -> Side {
@@ -427,11 +362,11 @@ pub(super) mod tests {
 
     #[test]
     fn clear_difference_past_the_limit_is_a_violation() {
-        let (before, after) = (rows(&[100.0, 101.0, 99.0]), rows(&[80.0, 81.0, 79.0]));
+        let (before, after) = (rows(&[100.0, 101.0, 99.0].repeat(2)), rows(&[80.0, 81.0, 79.0].repeat(2)));
         let found = Comparison::of(&before, &after, &limits("throughput=10%"));
         let throughput = &found.differences[0];
         assert!((throughput.change + 0.2).abs() < 0.01, "{throughput:?}");
-        assert!(throughput.noise.unwrap() < 0.05 && throughput.remark.starts_with("worse"), "{throughput:?}");
+        assert!(throughput.remark.starts_with("worse"), "{throughput:?}");
         assert_eq!(found.exit_code, 1);
         assert_eq!(Comparison::of(&before, &after, &limits("throughput=30%")).exit_code, 0);
         assert_eq!(Comparison::of(&after, &before, &limits("throughput=10%")).exit_code, 0);
@@ -448,11 +383,11 @@ pub(super) mod tests {
             }
             side
         };
-        let before = with(&[100.0, 101.0, 99.0], "--rate=100", "2 × Xeon");
+        let before = with(&[100.0, 101.0, 99.0].repeat(2), "--rate=100", "2 × Xeon");
         let compared = |option, machine| {
             let found = Comparison::of(
                 &before,
-                &with(&[50.0, 51.0, 49.0], option, machine),
+                &with(&[50.0, 51.0, 49.0].repeat(2), option, machine),
                 &limits("throughput=10%"),
             );
             format!("{} {:?} {}", found.exit_code, found.unlike, found.differences[0].remark)
@@ -468,35 +403,48 @@ pub(super) mod tests {
     fn measured(figures: Figures) -> Side {
         let mut row = row("set", 1.0, None);
         row.result.as_mut().unwrap().figures = figures;
-        side(vec![row; 2])
+        side(vec![row; 6])
     }
 
     #[test]
     fn slow_requests_that_now_fail_are_no_better_latency() {
-        let run = |ok, all, share| {
-            measured(Figures {
-                response_p99_ms: ok,
-                all_p99_ms: all,
-                unserved_share: share,
-                ..Figures::default()
-            })
+        let run = |ok, all| {
+            measured(Figures { response_p99_ms: Some(ok), all_p99_ms: Some(all), ..Figures::default() })
         };
-        let compared = |before: &Side, after: &Side| {
-            let found = Comparison::of(before, after, &limits("latency-p99=10%"));
-            format!("{} {:.0} {}", found.exit_code, found.differences[0].after, found.differences[0].remark)
-        };
-        let slow = run(Some(300.0), Some(300.0), Some(0.0));
-        let failing = run(Some(2.0), Some(1000.0), Some(0.05));
+        let found = Comparison::of(&run(300.0, 300.0), &run(2.0, 1000.0), &limits("latency-p99=10%"));
+        assert_eq!(found.exit_code, 1);
+    }
 
-        expect!["1 1000 worse; past the limit of 10 %"].assert_eq(&compared(&slow, &failing));
-        expect!["1 1000 worse; past the limit of 10 %"]
-            .assert_eq(&compared(&slow, &run(None, Some(1000.0), Some(1.0))));
-        expect!["0 2 better"].assert_eq(&compared(&slow, &run(Some(2.0), Some(2.0), Some(0.0))));
-        expect!["3 1000 unchanged; the limit is not decided, because more operations were not served"]
-            .assert_eq(&compared(&run(Some(300.0), Some(1000.0), Some(0.02)), &failing));
-        expect!["0 300 better"].assert_eq(&compared(&failing, &slow));
-        expect!["3 2 not comparable: more operations may be unserved; the limit is not decided, because the earlier runs did not count unserved operations"]
-            .assert_eq(&compared(&run(Some(300.0), None, None), &failing));
+    #[test]
+    fn differences_are_those_of_a_release_check() {
+        let with = |lost: u64, crash: &str, refused: u64, forced_stops: u64| {
+            let mut row = row("set", 1.0, Some("lost"));
+            let result = row.result.as_mut().unwrap();
+            let extent =
+                Some(checker::Extent { affected: lost, total: 1000, unit: checker::ExtentUnit::Writes });
+            let crash = Symptom { name: crash.to_owned(), ..Symptom::of_kind("crash") };
+
+            result.kinds.push("crash".into());
+            result.anomalies = vec![
+                IncidentSummary { symptom: Symptom::of_kind("lost"), extent, ..Default::default() },
+                IncidentSummary { symptom: crash, ..Default::default() },
+            ];
+            result.figures.failed_requests =
+                Some([("add".into(), Share { affected: refused, total: 900 })].into());
+            result.figures.forced_stops = Some(forced_stops);
+            side(vec![row])
+        };
+        let compared = |after: Side| {
+            let found = Comparison::of(&with(2, "no lock", 5, 0), &after, &limits("new-failures=0"));
+            (
+                found.exit_code,
+                Vec::from_iter(found.worse.iter().map(|one| one.symptom.kind.clone())).join(" "),
+            )
+        };
+
+        assert_eq!(compared(with(9, "no lock", 8, 0)), (0, String::new()));
+        assert_eq!(compared(with(900, "no lock", 300, 1)), (0, "lost failed-requests forced-stops".into()));
+        assert_eq!(compared(with(2, "wrong checksum", 5, 0)), (1, "crash".into()));
     }
 
     #[test]
@@ -515,13 +463,12 @@ pub(super) mod tests {
 
     #[test]
     fn difference_below_the_noise_decides_nothing() {
-        let (before, after) = (rows(&[100.0, 200.0]), rows(&[70.0, 140.0]));
+        let (before, after) = (rows(&[100.0; 6]), rows(&[70.0, 70.0, 120.0].repeat(2)));
         let found = Comparison::of(&before, &after, &limits("throughput=10%"));
-        expect!["the noise is larger than the difference; past the limit of 10 %"]
-            .assert_eq(&found.differences[0].remark);
+        expect!["no clear difference; past the limit of 10 %"].assert_eq(&found.differences[0].remark);
         assert_eq!(found.exit_code, 3);
         let single = Comparison::of(&rows(&[100.0]), &rows(&[50.0]), &limits("throughput=10%"));
-        assert_eq!((single.differences[0].noise, single.exit_code), (None, 3));
+        assert_eq!((single.differences[0].ratios.interval, single.exit_code), (None, 3));
     }
 
     #[test]

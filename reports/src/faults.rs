@@ -123,6 +123,10 @@ impl Fault {
         }
     }
 
+    pub(crate) fn last(&self, phase: FaultPhase) -> Option<Nanos> {
+        self.steps(phase).last().map(|(time, _)| time)
+    }
+
     pub(crate) fn reached(&self, phase: FaultPhase) -> bool {
         self.steps(phase).next().is_some()
     }

@@ -43,6 +43,7 @@ mod page;
 mod plots;
 mod proof;
 mod proofs;
+mod requests;
 
 pub mod published;
 mod recording;

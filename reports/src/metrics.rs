@@ -18,6 +18,7 @@ use crate::latency::outages::Outage;
 use crate::latency::{Request, ResponseTime, Series, Window, outages, waiting};
 use crate::load::{Run, final_readers, is_read, meets};
 use crate::load_rate::LoadRate;
+use crate::requests::{ByFunction, FailedRequests};
 use crate::situations::{self, SituationResult};
 use crate::traffic::Traffic;
 
@@ -53,6 +54,9 @@ pub(crate) struct Metrics {
     /// The response times of each function with its timeouts. Only a run for speed has them.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     functions: BTreeMap<String, Quantiles>,
+    failed_requests: ByFunction,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    failed_requests_before_upgrade: Option<ByFunction>,
     pub(crate) availability: Availability,
     #[serde(skip)]
     pub(crate) service: Service,
@@ -180,7 +184,7 @@ struct Samples {
 }
 
 impl Samples {
-    fn of(run: &Run, pauses: &[Window]) -> Self {
+    fn of(run: &Run, pauses: &[Window], failed: &mut FailedRequests) -> Self {
         let (mut samples, readers) = (Self::default(), final_readers(&run.history.operations));
         let early_reads = history::RunPhase::FinalReads.began(&run.events).unwrap_or(Nanos(u64::MAX));
         let measures_speed = run.origin.campaign.as_ref().is_some_and(|campaign| campaign.measures_speed);
@@ -197,6 +201,7 @@ impl Samples {
             if !operation.is_final && !is_early_read && !is_before_load {
                 let is_held = operation.ret.is_some_and(|ret| meets(pauses, operation.call, ret));
                 samples.load.add(operation.outcome);
+                failed.add(&operation);
 
                 let request = Request::new(&operation, is_write, run.load.1);
                 samples.requests.push(request);
@@ -232,7 +237,8 @@ impl Metrics {
     pub(crate) fn of(run: &Run) -> Self {
         let pauses = run.own_pauses();
         let counts = Counts::of(&run.history);
-        let mut samples = Samples::of(run, &pauses);
+        let mut failed = FailedRequests::new(run);
+        let mut samples = Samples::of(run, &pauses, &mut failed);
         let groups = mem::take(&mut samples.by_function).into_iter();
         let latency = groups.map(|((function, outcome), group)| group.row(function, outcome)).collect();
         let load_s = run.load.1.saturating_sub(run.load.0).as_secs_f64();
@@ -283,6 +289,8 @@ impl Metrics {
             load_rate: LoadRate::measure(run, samples.longest_latency),
             latency,
             functions: samples.response_times_by_function(),
+            failed_requests: failed.last,
+            failed_requests_before_upgrade: failed.before_upgrade,
             faults: run.faults.iter().map(row).collect(),
             fault_kinds: impact.by_kind(&run.faults),
             response_time,

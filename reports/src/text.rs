@@ -8,7 +8,7 @@ use history::{Nanos, RunInfo};
 use serde_json::Value;
 
 pub(crate) use internal::text::{grouped, shortened};
-pub(crate) use judge::text::{commit, first_sentences, plural, prefixed};
+pub(crate) use judge::text::{commit, plural, prefixed};
 
 /// The maximum length of reasons and explanations, in characters.
 pub(crate) const SENTENCE_CHARACTERS: usize = 4000;
@@ -168,6 +168,8 @@ pub(crate) fn wall(ms_since_1970: u64) -> String {
 
 #[cfg(test)]
 mod tests {
+    use judge::text::first_sentences;
+
     use super::*;
 
     #[test]

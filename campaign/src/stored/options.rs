@@ -51,7 +51,7 @@ fn respelled<'a>(mut words: impl Iterator<Item = &'a str>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Change;
+    use judge::build::Change;
 
     fn build(version: &str, options: &str) -> Build {
         Build { commit: "a".into(), version: version.into(), options: options.into(), ..Build::default() }

@@ -6,7 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use ::campaign::{MOST_IN_VAIN, PlanHeader, PlannedRun, Rate, Row, Sought, Status};
+use ::campaign::{MOST_IN_VAIN, PlanHeader, PlannedRun, Rate, Row, Sought};
 use anyhow::{Context, bail};
 use harness::plan::{Arguments, Plan};
 use harness::{Progress, campaign, exit, perform, print};
@@ -137,11 +137,7 @@ impl Retest {
                 return Ok(BAD);
             }
 
-            let has_doubt = row
-                .result
-                .as_ref()
-                .is_some_and(|result| !result.new_doubts(&self.plan, &row.planned.cell).is_empty());
-            if bug.is_passed_by(&row) && !has_doubt {
+            if bug.is_passed_by(&row) && row.new_doubts(&self.plan).is_empty() {
                 passed += 1;
                 say(&format!("{passed} of {needed} passed"));
                 continue;
@@ -181,8 +177,7 @@ impl Retest {
         }
 
         let row = campaign::stored_runs(&outcome.paths.dir).pop().context("the run has left no result")?;
-        let status = Status::of(&self.plan, &run, row.result.as_ref());
-        Ok(Some((Row { planned: run, status, ..row }, outcome.paths.report())))
+        Ok(Some((Row::new(&self.plan, run, row.result), outcome.paths.report())))
     }
 }
 

@@ -96,6 +96,7 @@ fn described(named: &Path, plan: &Plan) -> anyhow::Result<Baseline> {
         skips_upgrade: plan.options.accept_missing.iter().any(|fault| fault == Kind::Upgrade.name()),
         differences,
         digest: digest.map_or_else(|| build.binaries.tested_digest(), Ok)?,
+        ..Baseline::default()
     })
 }
 

@@ -1,25 +1,26 @@
 //! Reads the result of a run from its directory.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use campaign::{
-    Cell, Figures, Fulfilment, Goal, IncidentSummary, PlanHeader, PlannedRun, Purpose, Row, RunCoverage,
-    RunResult, SCHEMA, Status, Symptom,
+    Cell, Figures, Goal, IncidentSummary, PlanHeader, PlannedRun, Purpose, Row, RunCoverage, RunIncidents,
+    RunResult, SCHEMA,
 };
-use checker::assertions::covers;
-use checker::{Expect, RunOutcome, Verdict};
-use history::RunPaths;
+use checker::{Anomaly, Expect, RunOutcome, Verdict};
+use history::{RunEntry, RunPaths};
 use internal::lists::distinct;
+use judge::Ledger;
 use judge::crash_test::Sweep;
-use judge::incident::{Incident, Standing};
+use judge::ledger::{Entry, Lack, Subject};
 use judge::run::StoredVerdict;
 use judge::run::stored::read_verdict;
 use judge::run_health;
 use serde_json::Value;
 
-use super::{directory, explore, incidents};
+use super::{directory, explore};
 use crate::perform::private_values::PrivateValues;
 use crate::store::{PARTIAL, Record, read_json};
 use crate::{exit, files};
@@ -30,12 +31,7 @@ const OUTPUT_BYTES: usize = 4096;
 const CUT_OFF: &str = "The end of --budget cut this run off.";
 
 /// The result of a run that has ended, if its store has one. `elapsed` is the time that it took, if known.
-pub(crate) fn result(
-    campaign: &Path,
-    plan: &PlanHeader,
-    planned: &PlannedRun,
-    elapsed: Option<Duration>,
-) -> Option<RunResult> {
+pub(crate) fn result(campaign: &Path, planned: &PlannedRun, elapsed: Option<Duration>) -> Option<RunResult> {
     let store = directory::store(planned);
     let is_partial = |run: &PathBuf| files::name(run).ends_with(PARTIAL);
     let judged = files::folders(&campaign.join(&store)).filter(|run| RunPaths::new(run).verdict().exists());
@@ -49,47 +45,16 @@ pub(crate) fn result(
     }
     let directory = (!is_partial(&first)).then(|| format!("{store}/{}", files::name(&first)));
     let is_upgrade = planned.purpose == Some(Purpose::Upgrade);
-    let coverage = (planned.step.is_some() || is_upgrade).then(|| coverage(&paths, &result)).flatten();
+    let coverage = (planned.step.is_some() || is_upgrade).then(|| coverage(&paths)).flatten();
 
-    let result = RunResult { run: planned.run, directory, coverage, ..result };
-    let is_tolerated = |symptom: &Symptom| plan.tolerates(&planned.cell, symptom);
-    Some(if is_upgrade && !planned.on_baseline {
-        without_failure_of_baseline(result, &is_tolerated)
-    } else {
-        result
-    })
-}
-
-/// What fails before an upgrade begins, which is the first fault, says nothing about the new build. A known failure does not
-/// keep the upgrade from passing, whenever it appears.
-fn without_failure_of_baseline(mut result: RunResult, is_tolerated: &dyn Fn(&Symptom) -> bool) -> RunResult {
-    let has_not_started = result.kind.as_deref() == Some(run_health::NOT_STARTED);
-    let unknown = Vec::from_iter(result.anomalies.iter().filter(|one| !is_tolerated(&one.symptom)));
-    let is_early = !unknown.is_empty() && unknown.iter().all(|one| one.is_before_faults);
-    let is_of_baseline = has_not_started || is_early && result.code == exit::VIOLATION;
-    if !is_of_baseline {
-        return result;
-    }
-
-    result.coverage.get_or_insert_default().is_low = true;
-    result.blame_baseline("The baseline failed before the upgrade began.", is_tolerated);
-    result
+    Some(RunResult { run: planned.run, directory, coverage, ..result })
 }
 
 /// What a run adds to the coverage of an exploration.
-fn coverage(paths: &RunPaths, result: &RunResult) -> Option<RunCoverage> {
-    let StoredVerdict { verdict, remainder, .. } = read_verdict(paths).ok()?;
+fn coverage(paths: &RunPaths) -> Option<RunCoverage> {
+    let StoredVerdict { verdict, .. } = read_verdict(paths).ok()?;
     let record = Record::read(paths).ok()?;
     let metrics: Value = read_json(&paths.metrics()).unwrap_or_default();
-
-    let is_low = match remainder {
-        Some(rest) => rest.outcome == RunOutcome::Unknown && rest.lacks_coverage,
-        None => {
-            verdict.outcome == RunOutcome::Unknown
-                && !verdict.coverage.missing.is_empty()
-                && !result.has_failure()
-        }
-    };
 
     let effective = verdict.faults.iter().filter(|tally| tally.effective > 0);
     let idle = verdict.faults.iter().filter(|tally| tally.injected > 0 && tally.effective == 0);
@@ -100,7 +65,6 @@ fn coverage(paths: &RunPaths, result: &RunResult) -> Option<RunCoverage> {
         scenarios: explore::scripts::begun(&record.info.schedule, &events),
         is_cut_off: false,
         samples: record.failed_samples.clone(),
-        is_low,
         faults: effective.map(|tally| tally.kind.clone()).collect(),
         idle_faults: idle.map(|tally| tally.kind.clone()).collect(),
         recovery_steps: record.origin.recovery_steps.clone(),
@@ -134,8 +98,7 @@ fn alone(path: &Path) -> Option<Row> {
         purpose: None,
         on_baseline: false,
     };
-    let status = Status::of(&PlanHeader::default(), &planned, Some(&result));
-    Some(Row { planned, status, flaky: false, result: Some(result) })
+    Some(Row::new(&PlanHeader::default(), planned, Some(result)))
 }
 
 /// The options of a command as a plan has them: `--nodes=3`.
@@ -145,16 +108,12 @@ fn arguments(command: &str) -> Vec<String> {
 
 fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<RunResult> {
     let stored: StoredVerdict = read_verdict(paths).ok()?;
-    let mut anomalies = incidents::violations(paths, &stored);
-    let mut doubts = incidents::doubts(&stored);
-    incidents::add_records(
-        stored.failures.as_deref().unwrap_or_default(),
-        anomalies.iter_mut().chain(&mut doubts),
-    );
+    let (entries, _) = history::read_run_entries(&paths.nemesis()).unwrap_or_default();
+    let incidents = incidents(paths, &stored, &entries);
+    let anomalies = incidents.violations();
+    let doubts = incidents.doubts();
+    let on_strict_disk = incidents.on_strict_disk();
     let excused = stored.incidents.iter().filter(|one| one.standing.is_excused()).count() as u32;
-
-    let requirements = fulfilment(&stored);
-    let on_strict_disk = incidents::on_strict_disk(&stored);
 
     let verdict = stored.verdict;
     let record = Record::read(paths).ok()?;
@@ -181,7 +140,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         kinds,
         anomalies,
         doubts,
-        requirements,
+        ledger: stored.ledger,
         on_strict_disk,
         excused,
         missing_faults,
@@ -218,53 +177,48 @@ fn private_values(paths: &RunPaths, result: &RunResult) -> Vec<String> {
     distinct(reports::published::texts(result).iter().flat_map(|text| private.parts_of(text)))
 }
 
-/// What a run with violations, or with doubts that can be known, has tested besides.
-fn fulfilment(stored: &StoredVerdict) -> Option<Fulfilment> {
-    let verdict = &stored.verdict;
-    let has_symptom = |one: &Incident| matches!(one.standing, Standing::Doubt(why) if why.has_symptom());
-    let is_in_doubt = verdict.outcome == RunOutcome::Unknown && stored.incidents.iter().any(has_symptom);
-    if verdict.outcome != RunOutcome::Violation && !is_in_doubt {
-        return None;
-    }
-    if let Some(remainder) = &stored.remainder {
-        let reason = remainder.reason.clone();
-        let is_broken = remainder.outcome == RunOutcome::Infrastructure;
-        return Some(if is_broken { Fulfilment::Broken(reason) } else { Fulfilment::Unmet(reason) });
-    }
-    if is_in_doubt {
-        return verdict.coverage.missing.is_empty().then_some(Fulfilment::Met);
-    }
+fn incidents<'a>(paths: &RunPaths, stored: &'a StoredVerdict, entries: &'a [RunEntry]) -> RunIncidents<'a> {
+    let anomalies = &stored.verdict.anomalies;
 
-    // A command that fails lacks its success, but has tested as much as one that passes.
-    let kinds = || verdict.anomalies.iter().map(|anomaly| anomaly.kind.as_str());
-    let is_command = |kind: &str| covers(checker::commands::FAILED, kind);
-    let has_only_failed_commands =
-        kinds().any(is_command) && kinds().all(|kind| is_command(kind) || kind == "forbidden-log");
+    // The findings of a sweep are not part of its history.
+    let entries = (!Sweep::path(paths).exists()).then_some(entries);
+    let needs_history = entries.is_some() && anomalies.iter().any(|anomaly| !anomaly.operations.is_empty());
+    let history = needs_history.then(|| history::read_history(&paths.history()).unwrap_or_default());
 
-    Some(match verdict.coverage.missing.first() {
-        Some(missing) if !has_only_failed_commands => {
-            Fulfilment::Prevented(format!("The run has covered too little: {missing}."))
-        }
-        _ => Fulfilment::Met,
-    })
+    let end_of_proof = |anomaly: &Anomaly| {
+        let operations = &history.as_ref()?.0.operations;
+        let positions = anomaly.operations.iter().filter_map(|index| operations.position_of(*index));
+        Some((
+            anomaly.id.clone(),
+            positions.map(|at| operations.ret(at).unwrap_or(operations.call(at))).max()?,
+        ))
+    };
+    let ends = anomalies.iter().filter_map(end_of_proof).collect();
+
+    let proofs =
+        if anomalies.is_empty() { BTreeMap::new() } else { reports::proofs(&stored.verdict, paths, history) };
+    RunIncidents { stored, entries, ends, proofs }
 }
 
 /// Whether a result would not have passed without its failures, and no part of its test is in doubt.
 pub(super) fn is_only_unfinished(result: &RunResult) -> bool {
-    result.doubts.iter().all(IncidentSummary::has_symptom) && result.unexplained_lack().is_some()
+    let has_symptoms = result.outcome == RunOutcome::Violation || !result.doubts.is_empty();
+    has_symptoms
+        && result.doubts.iter().all(IncidentSummary::has_symptom)
+        && result.unexplained_lack().is_some()
 }
 
 /// The result of a run that the end of an exploration has stopped. It counts for what it has seen and covered.
-pub(super) fn cut_off(result: RunResult) -> RunResult {
-    let coverage =
-        RunCoverage { is_low: true, is_cut_off: true, ..result.coverage.clone().unwrap_or_default() };
-    if is_only_unfinished(&result) {
-        return RunResult {
-            requirements: Some(Fulfilment::Unmet(CUT_OFF.to_owned())),
-            coverage: Some(coverage),
-            ..result
-        };
+pub(super) fn cut_off(mut result: RunResult) -> RunResult {
+    if result.has_failure() && !is_only_unfinished(&result) {
+        return result;
     }
+
+    // An error of the harness may be no more than a consequence of the interrupt.
+    let entries = &mut result.ledger.entries;
+    entries.retain(|entry| entry.lack() != Some(&Lack::Broken));
+    entries.insert(0, Entry::open(Subject::End, Lack::Interrupted, CUT_OFF.to_owned()));
+    result.coverage.get_or_insert_default().is_cut_off = true;
     if result.has_failure() {
         return result;
     }
@@ -276,7 +230,6 @@ pub(super) fn cut_off(result: RunResult) -> RunResult {
         headline: Some(CUT_OFF.to_owned()),
         kind: None,
         title: None,
-        coverage: Some(coverage),
         ..result
     }
 }
@@ -318,7 +271,7 @@ pub fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, how: &st
         kinds: Vec::new(),
         anomalies: Vec::new(),
         doubts: Vec::new(),
-        requirements: None,
+        ledger: Ledger::default(),
         on_strict_disk: Vec::new(),
         excused: 0,
         private_values: Vec::new(),
@@ -377,6 +330,11 @@ fn figures(verdict: &Verdict, metrics: &Value, sweep: Option<&Sweep>) -> Figures
         unserved_share: metrics["response_time"]["unserved_share_outside_faults"].as_f64(),
         unserved_ms: availability["longest_unserved_ms"].as_f64(),
         served_after_heal_ms: availability["served_after_heal_ms"].as_f64(),
+        failed_requests: serde_json::from_value(metrics["failed_requests"].clone()).ok(),
+        failed_requests_before_upgrade: serde_json::from_value(
+            metrics["failed_requests_before_upgrade"].clone(),
+        )
+        .ok(),
         forced_stops: metrics["forced_stops"].as_u64().or_else(|| sweep?.forced_stops),
         sweep: sweep.map(Sweep::figures),
         functions: serde_json::from_value(metrics["functions"].clone()).unwrap_or_default(),
@@ -384,12 +342,14 @@ fn figures(verdict: &Verdict, metrics: &Value, sweep: Option<&Sweep>) -> Figures
 }
 
 /// Milliseconds are precise enough.
-pub(super) fn rounded(seconds: f64) -> f64 {
+fn rounded(seconds: f64) -> f64 {
     (seconds * 1e3).round() / 1e3
 }
 
 #[cfg(test)]
 mod tests {
+    use campaign::Status;
+
     use super::*;
     use crate::campaign::plan::CampaignPlan;
     use crate::campaign::plan::tests::inputs;

@@ -15,7 +15,7 @@ use internal::lists::distinct;
 
 use super::directory::{self, Directory};
 use super::plan::CampaignPlan;
-use super::{collect, runner};
+use super::{collect, process};
 use crate::perform::survey::Survey;
 use crate::store::{PARTIAL, is_being_written};
 use crate::{exit, files, judge, perform};
@@ -69,10 +69,10 @@ pub(super) fn results(path: &Path, plan: &CampaignPlan) -> anyhow::Result<Vec<Ru
         let is_readable = files::folders(&store).all(|run| is_quotable(&RunPaths::new(run)));
         let is_complete = is_readable && complete(&store).is_ok();
 
-        let result = is_complete.then(|| collect::result(path, header, &run, None)).flatten();
+        let result = is_complete.then(|| collect::result(path, &run, None)).flatten();
         let result = result
             .or_else(|| files::folders(&store).find_map(|folder| kinds_only(path, header, &run, folder)));
-        if let Some(mut result) = result.filter(|result| runner::is_decided(header, &run, result)) {
+        if let Some(mut result) = result.filter(|result| process::is_decided(header, &run, result)) {
             result.abridge(&|symptom| header.tolerates(&run.cell, symptom));
             results.push(result);
         }

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use campaign::{PlanHeader, RunResult, Status, Summary, stored, summarize};
+use campaign::{PlanHeader, RunResult, Summary, stored, summarize};
 use reports::campaign::{Answer, annotations, doubts, headline, limits, tested};
 use serde::Serialize;
 
@@ -74,7 +74,7 @@ pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
     let lacks_runs = planned.count() < plan.runs.iter().filter(|run| !baseline::measures_speed(run)).count();
     if lacks_runs && is_unfinished {
         summary.interrupted = true;
-        summary.outcome = summary.outcome.min(Status::NotRun);
+        summary.outcome = summary.decide().outcome;
     }
     Ok(summary)
 }

@@ -8,8 +8,8 @@
 //! campaign. A result is appended to `results.jsonl` and flushed to disk before the next run starts. After a kill the campaign
 //! goes on with the runs that have none; a run that had ended by then is read from its directory instead of being repeated.
 //!
-//! `campaign` has the formats of the files and makes the summary, which `reports::campaign` renders.
-//! Start reading at [`plan`], then [`runner`].
+//! The crate `campaign` has the records and makes all decisions, which `reports::campaign` renders.
+//! Start reading at [`plan`], then [`schedule`].
 
 mod artifact;
 mod baseline;
@@ -20,7 +20,6 @@ mod changes;
 pub(crate) mod collect;
 pub(crate) mod directory;
 mod explore;
-mod incidents;
 mod jobs;
 mod killed;
 mod lines;
@@ -28,10 +27,12 @@ mod merge;
 mod order;
 mod pairs;
 mod plan;
+mod process;
 #[cfg(test)]
 mod released;
 mod repeats;
 mod runner;
+mod schedule;
 mod shard;
 mod shares;
 mod sharing;

@@ -2,7 +2,7 @@
 //!
 //! 1. the first pairs for speed, if it has a limit;
 //! 2. the [deciding runs](deciding_runs);
-//! 3. retests, the repeats of earlier failures, and the first default run of an exploration;
+//! 3. the default runs on the baseline, retests, the repeats of earlier failures, and the first default run of an exploration;
 //! 4. the other pairs for speed;
 //! 5. the list of an exploration.
 //!
@@ -12,6 +12,7 @@
 mod tests;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::rc::Rc;
 use std::time::Duration;
 
 use campaign::{Approach, PlanHeader, PlannedRun, Row, deciding_runs};
@@ -24,7 +25,7 @@ use super::repeats::Repeats;
 pub(super) struct Queue<'a> {
     plan: &'a PlanHeader,
     budget: Option<Duration>,
-    deciding: BTreeSet<u32>,
+    deciding: Rc<BTreeSet<u32>>,
     /// The planned runs that have neither ended nor started.
     pub(super) pending: VecDeque<&'a PlannedRun>,
 }
@@ -44,7 +45,16 @@ impl<'a> Queue<'a> {
         pending: VecDeque<&'a PlannedRun>,
         budget: Option<Duration>,
     ) -> Self {
-        Self { plan: &plan.header, budget, deciding: deciding_runs(&plan.header, &plan.runs), pending }
+        Self {
+            plan: &plan.header,
+            budget,
+            deciding: Rc::new(deciding_runs(&plan.header, &plan.runs)),
+            pending,
+        }
+    }
+
+    pub(super) fn deciding(&self) -> Rc<BTreeSet<u32>> {
+        Rc::clone(&self.deciding)
     }
 
     /// How many runs are missing. The number of pairs is open, so they do not count.

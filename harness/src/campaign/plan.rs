@@ -87,6 +87,7 @@ impl CampaignPlan {
             estimated_s: timing::estimate(&runs, 1).as_secs(),
             ..inputs.header.clone()
         };
+        header.choose_compared_runs(&runs);
         header.digest = digest::of_texts([text_of(&header, &runs).as_str()]);
         Self { text: text_of(&header, &runs), header, runs }
     }

@@ -46,7 +46,8 @@ impl<'a> Shares<'a> {
     }
 
     pub(super) fn has_retests(&self) -> bool {
-        !self.left(Share::Retests).is_zero()
+        !self.allowed[Share::Retests as usize].is_zero()
+            && self.taken[Share::Retests as usize] < Duration::MAX
     }
 
     pub(super) fn end_retests(&mut self) {

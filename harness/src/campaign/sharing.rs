@@ -108,6 +108,8 @@ mod tests {
 
     use campaign::{Exploration, RunCoverage, RunResult};
     use checker::RunOutcome;
+    use judge::Ledger;
+    use judge::ledger::{Entry, Lack, Subject};
 
     use super::*;
     use crate::campaign::plan::tests::inputs;
@@ -172,8 +174,15 @@ mod tests {
     #[test]
     fn shard_that_decided_nothing_is_unknown_and_another_makes_up_for_it() {
         let low = |run: &PlannedRun| {
-            let coverage = Some(RunCoverage { is_low: true, ..RunCoverage::default() });
-            RunResult { outcome: RunOutcome::Unknown, code: 3, coverage, ..passed(run) }
+            let entries = vec![Entry::open(Subject::End, Lack::Unmet, String::new())];
+            let coverage = Some(RunCoverage::default());
+            RunResult {
+                outcome: RunOutcome::Unknown,
+                code: 3,
+                coverage,
+                ledger: Ledger { entries },
+                ..passed(run)
+            }
         };
         let folder = tempfile::tempdir().unwrap();
         let first = shard(folder.path().join("first"), "1/2", &[low]);

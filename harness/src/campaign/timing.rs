@@ -102,6 +102,12 @@ fn overhead(run: &PlannedRun, result: &RunResult) -> Duration {
     taken.saturating_sub(if run.step.is_some() && has_many_keys(run) { MANY_KEYS } else { Duration::ZERO })
 }
 
+/// What a run has taken beyond its usual time. That of a sweep depends on its findings.
+pub(super) fn beyond(run: &PlannedRun, result: &RunResult) -> Option<Duration> {
+    let taken = Duration::try_from_secs_f64(result.seconds).ok().filter(|_| run.sweep.is_none())?;
+    Some(taken.saturating_sub(usual(run)))
+}
+
 /// The extension of a run that has this time to spare leaves half of that for a slow start or check, and more for many keys.
 fn longest_extension(run: &PlannedRun, spare: Duration) -> Duration {
     spare / if has_many_keys(run) { 4 } else { 2 }

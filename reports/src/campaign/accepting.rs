@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use campaign::{Known, RunSymptom, Standing, Summary, SymptomAge, Tolerance};
+use campaign::{Cell, Known, RunSymptom, Standing, Summary, Symptom, SymptomAge, Tolerance};
 use internal::lists::Order;
 
 use super::known_entry::{KnownEntry, entry_for};
@@ -13,12 +13,16 @@ const MAX_ADVISED: usize = 20;
 /// The entries for a symptom of a run; none unless it is a regression that fails the campaign.
 pub(super) fn entries(summary: &Summary, one: &RunSymptom<'_>) -> Vec<Known> {
     let target = &one.cell().target;
+    if summary.comparison.is_none() && one.row.labels.regressions.contains(&one.symptom) {
+        return vec![accepting(summary, &one.symptom, one.cell(), target)];
+    }
+
     let all = summary.comparison.iter().flat_map(|comparison| &comparison.symptoms);
     let mut ages = Vec::from_iter(all.filter(|age| age.is_about(target, &one.symptom)));
     ages.order_by_key(|age| age.rank());
 
     let is_proof = |age: &&SymptomAge| age.is_failing_regression() && age.run == one.row.planned.run;
-    if !one.is_anomaly() || one.symptom.is_unlisted() || !ages.iter().any(is_proof) {
+    if !one.is_anomaly() && !one.is_doubt() || one.symptom.is_unlisted() || !ages.iter().any(is_proof) {
         return Vec::new();
     }
 
@@ -28,16 +32,18 @@ pub(super) fn entries(summary: &Summary, one: &RunSymptom<'_>) -> Vec<Known> {
     let open = ages.iter().filter(|age| age.can_fail() && age.repeats.standing != Standing::Old);
     let cells = if is_anywhere { vec![target] } else { Vec::from_iter(open.map(|age| &age.cell)) };
 
-    let present = summary.plan.known_in(one.cell()).find(|known| known.covers(&one.symptom));
-    let entry = |cell: &String| {
-        let new = entry_for(&one.symptom, cell, &summary.plan);
-        let issue = present.map_or(new.issue.clone(), |known| known.issue.clone());
-        Known { issue, ..new }.accepting_regression()
-    };
-    cells.into_iter().map(entry).collect()
+    cells.into_iter().map(|name| accepting(summary, &one.symptom, one.cell(), name)).collect()
 }
 
-/// The entries for the regressions that fail the campaign although they are known.
+/// The entry for a symptom of a `cell`. It applies to the combinations that begin with `name`.
+fn accepting(summary: &Summary, symptom: &Symptom, cell: &Cell, name: &str) -> Known {
+    let new = entry_for(symptom, name, &summary.plan);
+    let present = summary.plan.known_in(cell).find(|known| known.covers(symptom));
+    let issue = present.map_or(new.issue.clone(), |known| known.issue.clone());
+    Known { issue, ..new }.accepting_regression()
+}
+
+/// The entries for the regressions that fail the campaign although they are known or no violations, and for what cannot be compared.
 pub(super) fn of_known(summary: &Summary) -> Vec<Known> {
     let ages = summary.comparison.iter().flat_map(|comparison| &comparison.symptoms);
     let known = ages.filter(|age| age.is_failing_regression() && age.tolerance == Some(Tolerance::Known));
@@ -50,6 +56,16 @@ pub(super) fn of_known(summary: &Summary) -> Vec<Known> {
         for one in RunSymptom::of_run(&summary.plan, row).iter().filter(has_entry) {
             all.extend(entries(summary, one));
         }
+    }
+
+    // These belong to no entry of the page.
+    let ages = summary.comparison.iter().flat_map(|comparison| &comparison.symptoms);
+    let is_final = |age: &SymptomAge| {
+        age.is_failing_regression() && !age.is_of_bug() || age.prevents_answer() && !age.is_unfinished()
+    };
+    for age in ages.filter(|age| is_final(age) && !age.symptom.is_unlisted()) {
+        let row = summary.runs.iter().find(|row| row.planned.run == age.run);
+        all.extend(row.map(|row| accepting(summary, &age.symptom, &row.planned.cell, &age.cell)));
     }
     all.dedup();
     all.truncate(MAX_ADVISED);

@@ -7,7 +7,9 @@ mod speed;
 pub(super) mod undecided;
 mod upgrade;
 
-use campaign::{Approach, Aspect, Comparison, Dimension, Purpose, Row, Speed, Standing, Status, Summary};
+use campaign::{
+    Approach, Aspect, Cause, Comparison, Dimension, Purpose, Row, Speed, Standing, Status, Summary,
+};
 use internal::lists::distinct;
 use serde::Serialize;
 
@@ -115,7 +117,7 @@ fn release(summary: &Summary, comparison: &Comparison, mut causes: Vec<String>) 
 
     // With equal builds, nothing else that the answer says is about the release.
     let is_equal = summary.plan.baselines.values().all(|baseline| baseline.differences.are_none());
-    let is_said = matches!(undecided::cause(summary), Some(undecided::Cause::Builds(_)));
+    let is_said = matches!(undecided::cause(summary), Some(Cause::Builds(_)));
     let lead = if is_equal && !is_said { "the builds are equal; " } else { "" };
     format!("{lead}{answer} ({})", explored(summary))
 }

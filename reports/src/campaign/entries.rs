@@ -30,7 +30,7 @@ pub(super) fn findings(summary: &Summary, merges: bool) -> Vec<Finding<'_>> {
 
     let mut groups: BTreeMap<(Status, Group<'_>), Vec<RunSymptom<'_>>> = BTreeMap::new();
     for one in RunSymptom::all(plan, runs) {
-        let issue = plan.entry_for(one.cell(), &one.symptom).map(|known| known.issue.as_str());
+        let issue = one.row.entry_for(plan, &one.symptom).map(|known| known.issue.as_str());
         let group = match plan.past.bug_of(&one).filter(|_| merges && one.status.is_decided()) {
             Some(bug) => Group::Bug(&bug.id, issue, bug.is_new),
             None => Group::Cell(&one.cell().name, one.symptom.clone()),

@@ -20,11 +20,11 @@ pub use exploration::extent;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use campaign::{Gap, Gone, Pass, PlannedRun, Status, Summary};
+use campaign::{Cause, Gap, Gone, Pass, PlannedRun, Status, Summary};
 use history::MissingFault;
 use internal::lists::distinct;
 
-use self::answer::undecided::{self, Cause};
+use self::answer::undecided;
 use self::finding::{Finding, Topic};
 use crate::text::{clip, plural};
 use crate::{ReportError, generated};
@@ -108,14 +108,38 @@ pub fn limits(summary: &Summary) -> Vec<String> {
     let is_named = |gap: &&Gap| match &cause {
         Some(Cause::Coverage(named)) => named == *gap,
         Some(Cause::Time(_)) => true,
-        Some(Cause::NotRun(_)) => gap.lacks_time,
+        Some(Cause::NotRun(_)) => gap.awaited.is_some(),
         _ => false,
     };
     all.extend(gaps.iter().filter(|gap| !is_named(gap)).map(Gap::sentence));
-    all.extend(exploration::cut_off(&summary.runs).filter(|_| gaps.iter().all(|gap| !gap.lacks_time)));
+    all.extend(exploration::cut_off(&summary.runs).filter(|_| gaps.iter().all(|gap| gap.awaited.is_none())));
 
+    let blocked = summary.blocked().into_iter().filter(|one| cause != Some(Cause::Blocked(*one)));
+    all.extend(blocked.map(|one| internal::text::capitalized(&undecided::blocked(&one)) + "."));
+    all.extend(larger_than_recorded(summary));
     all.extend(bugs_with_other_faults(summary));
     all
+}
+
+/// Says why a night fails for a known bug.
+fn larger_than_recorded(summary: &Summary) -> Vec<String> {
+    let mut all = BTreeMap::new();
+    for (row, result) in summary.results().filter(|_| summary.comparison.is_none()) {
+        for one in result.anomalies.iter().filter(|one| row.labels.regressions.contains(&one.symptom)) {
+            let target = &row.planned.cell.target;
+            let recorded = summary.plan.past.extent_of(target, &one.symptom).unwrap_or_default();
+            all.entry((target, &one.symptom)).or_insert_with(|| {
+                format!(
+                    "A known bug ({}) is far larger than its record: {} in run {}, and at most {recorded} before. Only an entry with \
+                     `regression:` accepts that.",
+                    finding::title(&one.symptom),
+                    one.share(),
+                    row.planned.run
+                )
+            });
+        }
+    }
+    all.into_values().collect()
 }
 
 /// Says why bugs stay open although their seeds have passed.

@@ -1,11 +1,12 @@
 //! Each symptom has its own age, its own counts and its own retest, whatever appears beside it.
 
-use campaign::{Fulfilment, Gone, Known, Rate, RunResult, Status, Summary, Symptom};
+use campaign::{Gone, Known, Rate, RunResult, Status, Summary, Symptom};
 use expect_test::expect;
+use judge::ledger::Lack;
 use reports::campaign::{answer, headline, render};
 
 use crate::excuses::End::{Broken, Lost, LostAndCrash, Low, NotRun, NotStarted, Passed};
-use crate::excuses::{End, PerRun, Setting, entry, line, with_violation};
+use crate::excuses::{End, PerRun, Setting, blocked_by, entry, lacking, line, with_violation};
 use crate::incidents::offered;
 use crate::news;
 
@@ -79,17 +80,19 @@ fn entries_that_the_page_offers_for_a_new_regression_accept_it_at_once() {
 }
 
 #[test]
-fn known_failure_of_unknown_age_changes_no_exit_code_and_is_not_denied() {
+fn known_failure_that_was_not_compared_approves_nothing() {
     for on_baseline in [Low, Broken, NotRun] {
         let ends = [[Passed; 2], [Passed; 2], [Lost, on_baseline], [Passed; 2]];
         let summary = release(&[entry(&lost())]).night_of(None, ends, NOWHERE);
 
         let lines = lines(&summary);
-        assert_eq!(summary.outcome, Status::Known);
-        assert!(lines.contains("regressions: none, but 1 known bug was not compared\n"), "{lines}");
-
-        let has_wanted_time = answer(&summary).iter().any(|(_, text)| text.contains("the repeats of 1 bug"));
-        assert_eq!(has_wanted_time, on_baseline == NotRun, "{on_baseline:?}");
+        assert_eq!(summary.outcome, Status::Unknown);
+        assert!(lines.contains("regressions: not compared"), "{lines}");
+        assert_eq!(
+            answer(&summary)[0].1.contains("allow --budget"),
+            on_baseline == NotRun,
+            "{on_baseline:?}"
+        );
     }
 }
 
@@ -183,25 +186,18 @@ fn old_bug_in_an_upgrade_does_not_make_the_upgrade_the_cause() {
 
 #[test]
 fn upgrade_with_known_failures_passes_only_with_all_its_requirements() {
-    let outcome = |requirements: Fulfilment| {
+    let outcome = |lack: Option<Lack>| {
         let result = |cell: usize, _| {
             let logged = with_violation(Passed.result(false)?, line());
-            Some(if cell < 2 {
-                RunResult { requirements: Some(requirements.clone()), ..logged }
-            } else {
-                logged
+            Some(match lack.clone().filter(|_| cell < 2) {
+                Some(lack) => lacking(logged, lack, "No node has shown its build."),
+                None => logged,
             })
         };
         release(&[entry(&line())]).night(None, result).outcome
     };
 
-    let lack = || "No node has shown its build.".to_owned();
-    let all = [
-        Fulfilment::Met,
-        Fulfilment::Prevented(lack()),
-        Fulfilment::Unmet(lack()),
-        Fulfilment::Broken(lack()),
-    ];
+    let all = [None, Some(blocked_by("forbidden-log")), Some(Lack::Unmet), Some(Lack::Broken)];
     assert_eq!(all.map(outcome), [Status::Known, Status::Unknown, Status::Unknown, Status::Infrastructure]);
 }
 
@@ -219,9 +215,8 @@ fn reports_say_what_a_run_with_known_failures_lacks() {
 
 #[test]
 fn crash_that_cuts_the_baseline_short_proves_no_absence_unless_the_symptom_appears_beside_it() {
-    let crashed = |result| RunResult {
-        requirements: Some(Fulfilment::Prevented("n1 did not answer.".into())),
-        ..with_violation(result, Symptom::of_kind("crash"))
+    let crashed = |result| {
+        lacking(with_violation(result, Symptom::of_kind("crash")), blocked_by("crash"), "n1 did not answer.")
     };
     let is_regression = |crashes_here: bool| {
         let summary = release(&[]).night(None, |cell, build| match (cell, build) {
@@ -248,7 +243,7 @@ fn start_that_fails_only_with_the_new_build_is_a_regression_with_its_last_line()
 }
 
 #[test]
-fn failure_on_a_strict_disk_is_listed_only_if_the_baseline_lacks_it() {
+fn failure_on_a_strict_disk_fails_a_release_only_if_the_baseline_lacks_it() {
     let night = |builds: usize| {
         release(&[]).night(None, |cell, build| {
             let on_strict_disk = Vec::from_iter((cell == 2 && build < builds).then(lost));

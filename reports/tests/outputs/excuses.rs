@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use campaign::{
-    Aspect, Baseline, Cell, Dimension, Earlier, Exploration, Fulfilment, IncidentSummary, Known, PlanHeader,
-    PlannedRun, Purpose, RunCoverage, RunResult, RunSymptom, Status, Summary, Symptom, summarize,
+    Aspect, Baseline, Cell, Dimension, Earlier, Exploration, IncidentSummary, Known, PlanHeader, PlannedRun,
+    Purpose, RunCoverage, RunResult, RunSymptom, Summary, Symptom, summarize,
 };
 use checker::RunOutcome;
 use judge::incident::Doubt;
+use judge::ledger::{Entry, Lack, Subject};
 use judge::run_health::NOT_STARTED;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -58,17 +59,22 @@ pub(crate) fn line() -> Symptom {
     Symptom::of_line("ERROR the cache is cold")
 }
 
+/// The same result with an open entry.
+pub(crate) fn lacking(mut result: RunResult, lack: Lack, explanation: &str) -> RunResult {
+    let subject = Subject::Function { name: "read".into(), under_faults: false };
+    result.ledger.entries.push(Entry::open(subject, lack, explanation.to_owned()));
+    result
+}
+
+pub(crate) fn blocked_by(kind: &str) -> Lack {
+    Lack::Blocked { by: kind.to_owned(), node: None, anomaly: Some("A1".into()) }
+}
+
 /// The result that the same run has with one more violation.
 pub(crate) fn with_violation(mut result: RunResult, symptom: Symptom) -> RunResult {
-    let rest = match result.outcome {
-        RunOutcome::Violation => result.requirements.clone(),
-        RunOutcome::Valid => Some(Fulfilment::Met),
-        RunOutcome::Unknown => Some(Fulfilment::Unmet(result.reason.clone())),
-        RunOutcome::Infrastructure => Some(Fulfilment::Broken(result.reason.clone())),
-    };
     result.kinds = internal::lists::distinct(result.kinds.into_iter().chain([symptom.kind.clone()]));
     result.anomalies.push(IncidentSummary { symptom, ..IncidentSummary::default() });
-    RunResult { outcome: RunOutcome::Violation, code: 1, requirements: rest, ..result }
+    RunResult { outcome: RunOutcome::Violation, code: 1, ..result }
 }
 
 impl End {
@@ -82,8 +88,8 @@ impl End {
         };
         let broken = RunResult { outcome: RunOutcome::Infrastructure, code: 5, ..passed.clone() };
         let low = |is_cut_off| RunResult {
-            coverage: explores.then(|| RunCoverage { is_low: true, is_cut_off, ..RunCoverage::default() }),
-            ..unknown.clone()
+            coverage: explores.then(|| RunCoverage { is_cut_off, ..RunCoverage::default() }),
+            ..lacking(unknown.clone(), Lack::Unmet, "Too few reads.")
         };
         let lost = |result| with_violation(result, Symptom::of_kind("lost"));
 
@@ -99,7 +105,7 @@ impl End {
                 let doubt = IncidentSummary { symptom, because: Some(Doubt::NoAnswer), ..Default::default() };
                 RunResult { doubts: vec![doubt], ..unknown }
             }
-            Self::Broken => broken,
+            Self::Broken => lacking(broken, Lack::Broken, "The disk is full."),
             Self::NotStarted => {
                 let reason = "n1 exited with status 2:\nunknown option --wal".into();
                 RunResult { kind: Some(NOT_STARTED.into()), reason, ..broken }
@@ -121,10 +127,7 @@ impl Setting {
             let cell = (run.run as usize - 1) % CELLS.len();
             Some(RunResult { run: run.run, ..result(cell, usize::from(run.on_baseline))? })
         };
-        let row = |planned: PlannedRun, result: RunResult| {
-            let status = Status::of(&header, &planned, Some(&result));
-            campaign::Row { planned, status, flaky: false, result: Some(result) }
-        };
+        let row = |planned: PlannedRun, result: RunResult| campaign::Row::new(&header, planned, Some(result));
 
         let mut rows = Vec::from_iter(planned.iter().filter_map(|run| Some(row(run.clone(), result(run)?))));
         let mut lost = Vec::new();

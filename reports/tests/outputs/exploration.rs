@@ -6,6 +6,9 @@ use campaign::{
 };
 use checker::RunOutcome;
 use expect_test::expect;
+use judge::Ledger;
+use judge::ledger::{Entry, Lack};
+use judge::requirement::Requirement;
 use reports::campaign::{extent, headline, limits, render};
 
 use crate::campaigns::campaign;
@@ -47,20 +50,20 @@ fn night(before: Option<&Summary>, commit: &str, runs: &[&str]) -> Summary {
             kinds => (RunOutcome::Violation, 1, words(kinds)),
         };
         let (idle_faults, faults) = words(faults).into_iter().partition(|fault| fault == "term");
-        let coverage = Some(RunCoverage {
-            is_low: matches!(result, "low" | "cut"),
-            is_cut_off: result == "cut",
-            faults,
-            idle_faults,
-            ..RunCoverage::default()
-        });
+        let coverage =
+            Some(RunCoverage { is_cut_off: result == "cut", faults, idle_faults, ..RunCoverage::default() });
         let reason = format!("Run {run} says {result}.");
+        let entry = match result {
+            "low" | "cut" => Entry::open(Requirement::Failover.into(), Lack::Unmet, reason.clone()),
+            _ => Entry::shown(Requirement::Failover.into(), String::new()),
+        };
         ended.push(RunResult {
             run,
             outcome,
             code,
             kinds,
             coverage,
+            ledger: Ledger { entries: vec![entry] },
             reason,
             repro: String::new(),
             ..results[0].clone()

@@ -2,8 +2,7 @@
 
 use campaign::stored::open_summary;
 use campaign::{
-    Fulfilment, IncidentSummary, Known, PlanHeader, PlannedRun, RunResult, Status, Summary, Symptom,
-    summarize,
+    IncidentSummary, Known, PlanHeader, PlannedRun, RunResult, Status, Summary, Symptom, summarize,
 };
 use checker::RunOutcome;
 use checker::assertions::anomaly_kind;
@@ -399,22 +398,25 @@ fn doubt_beside_known_and_expected_violations_is_unknown_and_is_shown() {
 }
 
 /// A run whose only failure is a doubt of the kind [`KIND`].
-fn in_doubt(because: Doubt, requirements: Fulfilment) -> RunResult {
+fn in_doubt(because: Doubt) -> RunResult {
     let doubt = IncidentSummary { symptom: test("a"), because: Some(because), ..IncidentSummary::default() };
-    let requirements = Some(requirements);
-    RunResult { outcome: RunOutcome::Unknown, code: 3, doubts: vec![doubt], requirements, ..passed() }
+    RunResult { outcome: RunOutcome::Unknown, code: 3, doubts: vec![doubt], ..passed() }
 }
 
 #[test]
 fn entry_covers_a_doubt_with_a_symptom_and_no_open_requirement() {
-    let unmet = Fulfilment::Unmet("No fault had an effect.".into());
+    let unmet = crate::excuses::lacking(
+        in_doubt(Doubt::NotRepeated),
+        judge::ledger::Lack::Unmet,
+        "No fault had an effect.",
+    );
     for (name, result, expected) in [
-        ("a", in_doubt(Doubt::NotRepeated, Fulfilment::Met), Status::Known),
-        ("b", in_doubt(Doubt::NotRepeated, Fulfilment::Met), Status::Unknown),
-        ("a", in_doubt(Doubt::NotRepeated, unmet), Status::Unknown),
-        ("a", in_doubt(Doubt::Untested, Fulfilment::Met), Status::Unknown),
-        ("a", in_doubt(Doubt::Starved, Fulfilment::Met), Status::Unknown),
-        ("a", with_doubt(in_doubt(Doubt::NotRepeated, Fulfilment::Met), "unresponsive"), Status::Unknown),
+        ("a", in_doubt(Doubt::NotRepeated), Status::Known),
+        ("b", in_doubt(Doubt::NotRepeated), Status::Unknown),
+        ("a", unmet, Status::Unknown),
+        ("a", in_doubt(Doubt::Untested), Status::Unknown),
+        ("a", in_doubt(Doubt::Starved), Status::Unknown),
+        ("a", with_doubt(in_doubt(Doubt::NotRepeated), "unresponsive"), Status::Unknown),
     ] {
         let summary = night(None, &[entry(Some(name))], std::slice::from_ref(&result));
         assert_eq!(summary.outcome, expected, "{name}: {:?}", result.doubts);
@@ -423,9 +425,7 @@ fn entry_covers_a_doubt_with_a_symptom_and_no_open_requirement() {
 
 #[test]
 fn page_offers_an_entry_only_for_a_doubt_with_a_symptom_and_then_lists_it_as_known() {
-    let files = |known: &[Known], because| {
-        render(&night(None, known, &[in_doubt(because, Fulfilment::Met)]), "").unwrap()
-    };
+    let files = |known: &[Known], because| render(&night(None, known, &[in_doubt(because)]), "").unwrap();
     assert!(files(&[], Doubt::NotRepeated).html.contains("Mark as known"));
     assert!(!files(&[], Doubt::Untested).html.contains("Mark as known"));
 
@@ -436,7 +436,7 @@ fn page_offers_an_entry_only_for_a_doubt_with_a_symptom_and_then_lists_it_as_kno
 
 #[test]
 fn many_known_doubts_hide_no_other() {
-    let mut result = in_doubt(Doubt::NotRepeated, Fulfilment::Met);
+    let mut result = in_doubt(Doubt::NotRepeated);
     result.doubts = vec![result.doubts[0].clone(); 30];
     result.doubts[29].symptom = test("b");
 

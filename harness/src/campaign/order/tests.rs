@@ -74,7 +74,13 @@ impl Simulation {
             figures: Figures { all_p50_ms: Some(latency), ..Figures::default() },
             ..collect::broken("".as_ref(), &run, Duration::ZERO, "")
         };
-        Row { planned: run, status: Status::Passed, flaky: false, result: Some(result) }
+        Row {
+            planned: run,
+            status: Status::Passed,
+            flaky: false,
+            result: Some(result),
+            labels: Default::default(),
+        }
     }
 
     /// Continues after the runs that have `ended`. Runs that start together end together.

@@ -40,40 +40,22 @@ pub(super) fn lines(summary: &Summary, comparison: &Comparison) -> Vec<(&'static
     let has_tested = summary.runs.iter().any(|row| row.status.is_decided());
     let shares_code =
         summary.plan.baselines.values().any(|baseline| baseline.differences.misplaced_code.is_some());
-    let of_known = undecided_known(summary, comparison);
-    let or_none = |list: String, beside_known: &str| match list.is_empty() {
+    let or_none = |list: String| match list.is_empty() {
         false => list,
         true if shares_code => "not compared, because one build loads code of the other".to_owned(),
-        true if has_tested && !of_known.is_empty() => beside_known.to_owned(),
         true if !undecided.is_empty() => "not compared for the failures of unknown age".to_owned(),
         true if comparison.symptoms.iter().any(is_left_out) => "not compared in all combinations".to_owned(),
         true if !has_tested => "not compared, because no run was decided".to_owned(),
         true => "none".to_owned(),
     };
 
-    let mut lines =
-        vec![("regressions", or_none(of(Standing::Regression), &format!("none, but {of_known}")))];
+    let mut lines = vec![("regressions", or_none(of(Standing::Regression)))];
     lines.extend(accepting::advice(summary).into_iter().map(|text| (super::TO_ACCEPT, text)));
-    lines.push(("old bugs", or_none(of(Standing::Old), "none is proven")));
-    lines.extend((!undecided.is_empty()).then_some(("age unknown", undecided)));
+    lines.push(("old bugs", or_none(of(Standing::Old))));
+
+    let others = [("too rare", of(Standing::Rare)), ("age unknown", undecided)];
+    lines.extend(others.into_iter().filter(|(_, text)| !text.is_empty()));
     lines
-}
-
-/// `1 known bug was not compared`. Empty unless all that has an unknown age is known.
-fn undecided_known(summary: &Summary, comparison: &Comparison) -> String {
-    let all = comparison.symptoms.iter();
-    let undecided = Vec::from_iter(all.filter(|age| age.repeats.standing == Standing::Undecided));
-    let is_known = |age: &&SymptomAge| matches!(age.tolerance, Some(Tolerance::Known | Tolerance::Accepted));
-    if undecided.is_empty() || !undecided.iter().all(is_known) {
-        return String::new();
-    }
-
-    let bugs = count(summary, undecided.iter().copied());
-    let known = plural(bugs, "known bug");
-    if undecided.iter().any(|age| age.repeats.baseline.runs > 0) {
-        return format!("the age of {known} is unknown");
-    }
-    format!("{known} {} not compared", if bugs == 1 { "was" } else { "were" })
 }
 
 /// `1 regression`, `2 old bugs`: the bugs that fail the campaign.
@@ -149,23 +131,27 @@ fn items<'a>(summary: &Summary, ages: &[&'a SymptomAge]) -> Vec<Item<'a>> {
     items
 }
 
-/// The number of bugs with these symptoms. The failures on a strict disk count as one.
+/// The number of bugs with these symptoms. Those that belong to no bug count by their kinds.
 fn count<'a>(summary: &Summary, ages: impl Iterator<Item = &'a SymptomAge>) -> usize {
-    distinct(ages.map(|age| bug_id(summary, age))).len()
+    distinct(ages.map(|age| bug_id(summary, age).unwrap_or(&age.symptom.kind))).len()
 }
 
 fn bug_id<'a>(summary: &'a Summary, age: &SymptomAge) -> Option<&'a str> {
     let bug = summary.plan.past.bug_with(&age.target, &age.symptom)?;
-    (age.tolerance != Some(Tolerance::StrictDisk)).then_some(&bug.id)
+    age.is_of_bug().then_some(&bug.id)
 }
 
 /// `lost write (bug 5f3a09c1): 4 of 5 here, 0 of 5 on the baseline`.
 fn words(summary: &Summary, Item { age, further }: &Item<'_>, shown: &[&SymptomAge]) -> String {
     let id = bug_id(summary, age).map(|id| format!("bug {id}"));
-    let tolerance = age.tolerance.map(|tolerance| match tolerance {
-        Tolerance::Accepted if age.repeats.is_regression() => "accepted".to_owned(),
-        Tolerance::Known | Tolerance::Accepted => "known".to_owned(),
-        Tolerance::StrictDisk => "a violation only with `--disk strict`".to_owned(),
+    let tolerance = age.tolerance.and_then(|tolerance| match tolerance {
+        Tolerance::Accepted if age.repeats.is_regression() => Some("accepted".to_owned()),
+        Tolerance::Known | Tolerance::Accepted => Some("known".to_owned()),
+        Tolerance::StrictDisk => Some("on a strict disk".to_owned()),
+        Tolerance::Baseline if !age.repeats.is_regression() => {
+            Some("only in the upgrade, from the baseline".to_owned())
+        }
+        Tolerance::Baseline | Tolerance::Figure => None,
     });
     let further = distinct(further.iter().copied().map(title));
     let also = (!further.is_empty()).then(|| format!("also as {}", listed(&further, ", ")));
@@ -183,7 +169,8 @@ fn words(summary: &Summary, Item { age, further }: &Item<'_>, shown: &[&SymptomA
         symptom.name.clear();
     }
 
-    format!("{} ({remarks}){place}: {}{}", title(&symptom), counts(&age.repeats), prefixed(": ", &quote))
+    let remarks = if remarks.is_empty() { remarks } else { format!(" ({remarks})") };
+    format!("{}{remarks}{place}: {}{}", title(&symptom), counts(&age.repeats), prefixed(": ", &quote))
 }
 
 fn quote(summary: &Summary, age: &SymptomAge) -> Option<String> {
@@ -203,12 +190,18 @@ pub(in crate::campaign) fn standing(repeats: &Repeats) -> String {
     let standing = match repeats.standing {
         Standing::Regression => format!("a regression at the {LEVEL_PERCENT} % level"),
         Standing::Old => "an old bug".to_owned(),
+        Standing::Rare => "too rare to compare".to_owned(),
         Standing::Undecided => "not proven to be a regression".to_owned(),
     };
     format!("{standing}: {}", counts(repeats))
 }
 
-fn counts(Repeats { standing, here, baseline }: &Repeats) -> String {
+fn counts(repeats: &Repeats) -> String {
+    let extents = repeats.extents.map(|[here, baseline]| format!(", and affects {here} against {baseline}"));
+    rates(repeats) + &extents.unwrap_or_default()
+}
+
+fn rates(Repeats { standing, here, baseline, .. }: &Repeats) -> String {
     let share = |rate: &Rate| format!("{} of {}", rate.failed, rate.runs);
     match standing {
         Standing::Old if baseline.failed == 0 => "another run has shown it on the baseline".to_owned(),

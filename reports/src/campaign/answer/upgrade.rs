@@ -1,6 +1,7 @@
 //! What the answer says of the upgrade.
 
-use campaign::{Baseline, Fulfilment, Purpose, Row, RunSymptom, Status, Summary};
+use campaign::{Baseline, Purpose, Row, RunSymptom, Status, Summary};
+use checker::RunOutcome;
 use checker::symptom::{MIGRATION_FAILED, REFUSED_FUNCTION};
 
 use super::quotes::{beginning, evidence, sentences};
@@ -124,6 +125,12 @@ fn failure(summary: &Summary, row: &Row, said: &str) -> Option<String> {
 /// Why a run has not passed, although it has no failure but known ones.
 fn lack(row: &Row) -> Option<String> {
     let result = row.result.as_ref()?;
-    let reason = result.requirements.as_ref().and_then(Fulfilment::lack).unwrap_or(&result.reason);
-    Some(beginning(reason, REASON_CHARACTERS))
+    let reason = match result.outcome {
+        _ if row.has_no_baseline() => {
+            format!("The baseline failed before the upgrade began. {}", result.reason)
+        }
+        RunOutcome::Violation => row.reason().to_owned(),
+        _ => result.reason.clone(),
+    };
+    Some(beginning(&reason, REASON_CHARACTERS))
 }

@@ -107,7 +107,7 @@ fn result(planned: &PlannedRun) -> Option<RunResult> {
         kinds: kind.into_iter().map(str::to_owned).collect(),
         anomalies: Vec::new(),
         doubts: Vec::new(),
-        requirements: None,
+        ledger: Default::default(),
         on_strict_disk: Vec::new(),
         excused: 0,
         private_values: Vec::new(),

@@ -1,0 +1,309 @@
+//! Whole nights and release checks against the model: a table of changes to a build, and the right answer for each.
+
+use std::time::Duration;
+
+use campaign::{Known, Status, Summary};
+use expect_test::expect;
+
+use super::model::Effect::*;
+use super::model::Place::{Anywhere, Fault, LastStop, OldData};
+use super::model::{Effect, Flaw, Night, Outcome, Place};
+use crate::exit;
+
+/// It has time for every run of the plan, with all repeats.
+const AMPLE: Duration = Duration::from_secs(7200);
+/// A run takes 30 to 40 s. Up to the last of these, a budget ends in each turn of the two jobs.
+const SHORT_BUDGETS_S: [u64; 12] = [10, 35, 45, 70, 85, 110, 150, 190, 230, 280, 340, 420];
+
+const fn always(effect: Effect, place: Place) -> Flaw {
+    Flaw { effect, place, one_in: 1 }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Change {
+    /// The new build gets this flaw. The number is the right exit code with enough time.
+    Harmful(Flaw, u8),
+    /// The same, while the baseline has the second flaw.
+    Worsens(Flaw, Flaw),
+    /// The baseline has the first flaw, and the new build the second.
+    Harmless(Option<Flaw>, Option<Flaw>),
+}
+
+use Change::{Harmful, Harmless, Worsens};
+
+const fn repairs(effect: Effect, place: Place) -> Change {
+    Harmless(Some(always(effect, place)), None)
+}
+
+const fn keeps(effect: Effect, place: Place) -> Change {
+    Harmless(Some(always(effect, place)), Some(always(effect, place)))
+}
+
+const CHANGES: &[Change] = &[
+    Harmful(always(Loses(1000), Fault("kill")), 1),
+    Harmful(always(Loses(200), Fault("kill")), 1),
+    Harmful(always(Loses(1000), OldData), 1),
+    Harmful(always(Loses(1), OldData), 1),
+    Harmful(always(Loses(100), Anywhere), 1),
+    Harmful(always(Loses(1), Fault("clock")), 1),
+    Harmful(always(Loses(500), Fault("power")), 1),
+    Harmful(always(Stale(400), Fault("pause")), 1),
+    Harmful(always(Crashes("wrong checksum"), Fault("kill")), 1),
+    Harmful(always(Crashes("unknown format"), OldData), 1),
+    Harmful(always(StaysDown("wrong checksum"), Fault("kill")), 1),
+    Harmful(always(Logs("ERROR a record is damaged", 1), Anywhere), 1),
+    Harmful(always(Logs("ERROR the cache is cold", 500), Anywhere), 1),
+    Harmful(always(FailsTest("test_order_is_kept"), Fault("kill")), 1),
+    Harmful(always(FailsTest("test_old_order"), OldData), 1),
+    Harmful(always(DoesNotStart, Anywhere), 1),
+    Harmful(always(LosesOnStrictDisk, Fault("power")), 1),
+    Harmful(always(Refuses("write", 33), Anywhere), 1),
+    Harmful(always(Refuses("cas", 2), Anywhere), 1),
+    Harmful(always(Refuses("cas", 100), Anywhere), 1),
+    Harmful(always(Refuses("read", 20), OldData), 1),
+    Harmful(always(IgnoresStopSignal, Anywhere), 1),
+    Harmful(always(IgnoresStopSignal, Fault("clock")), 1),
+    Harmful(always(NeverFailsOver, Anywhere), 1),
+    Harmful(always(LeavesOldDataUnread, OldData), 3),
+    Worsens(always(Refuses("write", 35), Anywhere), always(Refuses("write", 10), Anywhere)),
+    Worsens(always(Refuses("cas", 85), Anywhere), always(Refuses("cas", 50), Anywhere)),
+    Harmless(None, None),
+    Harmless(None, Some(always(AddsFunction, Anywhere))),
+    Harmless(None, Some(always(IsSlow, Anywhere))),
+    Harmless(Some(always(Refuses("cas", 10), Anywhere)), Some(always(Refuses("cas", 13), Anywhere))),
+    keeps(Refuses("write", 30), Anywhere),
+    keeps(IgnoresStopSignal, Anywhere),
+    keeps(LosesOnStrictDisk, Fault("power")),
+    keeps(Idles, Fault("kill")),
+    repairs(Logs("ERROR the metrics server is slow", 1), Anywhere),
+    repairs(Crashes("assertion failed"), Anywhere),
+    repairs(Crashes("assertion failed"), Fault("kill")),
+    repairs(Stale(30), Anywhere),
+    repairs(Loses(40), Fault("kill")),
+    repairs(FailsTest("test_slow_path"), Anywhere),
+    repairs(Refuses("write", 33), Anywhere),
+    repairs(Refuses("cas", 100), Anywhere),
+    repairs(IgnoresStopSignal, Anywhere),
+    repairs(LosesOnStrictDisk, Fault("power")),
+];
+
+/// Both builds have it, and it has an entry.
+const KNOWN_BUGS: [Flaw; 7] = [
+    always(Loses(2), Fault("kill")),
+    always(Stale(5), Anywhere),
+    always(Logs("ERROR the cache is cold", 2), Anywhere),
+    always(Crashes("metrics: connection refused"), Fault("pause")),
+    always(FailsTest("test_flaky"), Fault("kill")),
+    always(Panics, Fault("kill")),
+    RARE_LOSS,
+];
+const RARE_LOSS: Flaw = Flaw { effect: Loses(2), place: Fault("kill"), one_in: 10 };
+
+fn entry(bug: &Flaw) -> Known {
+    let symptom = bug.effect.symptom().unwrap();
+    Known {
+        cell: "kv".into(),
+        kind: symptom.kind,
+        name: Some(symptom.name),
+        until: jiff::civil::Date::MAX,
+        ..Known::default()
+    }
+}
+
+fn release(change: Change, known: Option<Flaw>, budget: Duration, seed: u64) -> Outcome {
+    let (old, new) = match change {
+        Harmful(new, _) => (None, Some(new)),
+        Worsens(new, old) => (Some(old), Some(new)),
+        Harmless(old, new) => (old, new),
+    };
+    let baseline = Some(known.into_iter().chain(old).collect());
+    let build = known.into_iter().chain(new).collect();
+    Night { baseline, build, known: known.iter().map(entry).collect(), budget, seed, before: None }.run()
+}
+
+fn code(summary: &Summary) -> u8 {
+    exit::of_campaign(summary.outcome)
+}
+
+fn answer(summary: &Summary) -> String {
+    let shown = reports::campaign::answer(summary)
+        .into_iter()
+        .filter(|(label, _)| !["speed", "no time for"].contains(label));
+    shown.map(|(label, text)| format!("{label}: {text}\n")).collect()
+}
+
+fn alone_and_beside_each_known_bug() -> impl Iterator<Item = (Change, Option<Flaw>, u64)> {
+    let all = CHANGES
+        .iter()
+        .flat_map(|change| KNOWN_BUGS.map(Some).into_iter().chain([None]).map(|known| (*change, known)));
+    all.zip(1..).map(|((change, known), seed)| (change, known, seed))
+}
+
+#[test]
+fn each_change_gets_its_answer_alone_and_beside_each_known_bug() {
+    let mut wrong = String::new();
+    for (change, known, seed) in alone_and_beside_each_known_bug() {
+        let expected = match change {
+            Harmful(_, code) => code,
+            Worsens(..) => 1,
+            Harmless(..) => 0,
+        };
+        let Outcome { summary, .. } = release(change, known, AMPLE, seed);
+        if code(&summary) != expected {
+            wrong += &format!("{change:?} beside {known:?}:\n{}\n", answer(&summary));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong}");
+}
+
+#[test]
+fn no_budget_approves_a_harmful_change_or_rejects_a_harmless_one() {
+    let mut wrong = String::new();
+    for (change, known, seed) in alone_and_beside_each_known_bug() {
+        for budget in SHORT_BUDGETS_S.map(Duration::from_secs) {
+            let Outcome { summary, met } = release(change, known, budget, seed);
+
+            // Only an exploration that gets far enough has these faults.
+            let can_be_missed =
+                |flaw: Flaw| matches!(flaw.place, Fault("clock" | "power")) && !met.contains(&flaw);
+            let is_wrong = match change {
+                Harmful(flaw, _) | Worsens(flaw, _) => code(&summary) == 0 && !can_be_missed(flaw),
+                Harmless(..) => code(&summary) == 1,
+            };
+            if is_wrong {
+                wrong += &format!("{change:?} beside {known:?} in {budget:?}:\n{}\n", answer(&summary));
+            }
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong}");
+}
+
+#[test]
+fn advised_budget_approves_a_comment_beside_a_frequent_or_a_rare_known_loss() {
+    for known in [KNOWN_BUGS[0], RARE_LOSS] {
+        let codes = Vec::from_iter((0..60).map(|seed| {
+            let short = release(Harmless(None, None), Some(known), Duration::from_secs(45), seed).summary;
+            let minutes = short.comparison.unwrap().needed_budget_min.unwrap();
+            code(
+                &release(Harmless(None, None), Some(known), Duration::from_mins(minutes), seed + 100).summary,
+            )
+        }));
+        assert!(
+            !codes.contains(&1) && codes.iter().filter(|code| **code == 0).count() >= 57,
+            "{known:?}: {codes:?}"
+        );
+    }
+}
+
+fn with_known(old: Flaw, new: Flaw, seed: u64) -> Summary {
+    Night {
+        baseline: Some(vec![old]),
+        build: vec![new],
+        known: vec![entry(&old)],
+        budget: AMPLE,
+        seed,
+        before: None,
+    }
+    .run()
+    .summary
+}
+
+#[test]
+fn known_bug_that_the_baseline_shows_with_the_same_seed_is_not_repeated() {
+    let summary = with_known(KNOWN_BUGS[0], always(Loses(9), Fault("kill")), 1);
+    assert_eq!(code(&summary), 0);
+    assert!(summary.runs.iter().all(|row| summary.plan.retested_by(row.planned.run).is_none()));
+}
+
+#[test]
+fn known_bug_that_is_more_frequent_or_larger_is_a_regression() {
+    expect![[r#""#]].assert_eq(&answer(&with_known(KNOWN_BUGS[0], always(Loses(300), Fault("kill")), 1)));
+    assert!((0..20).all(|seed| code(&with_known(RARE_LOSS, KNOWN_BUGS[0], seed)) == 1));
+}
+
+#[test]
+fn rare_known_bug_that_has_become_large_is_never_approved_once_it_was_seen() {
+    let large = Flaw { effect: Loses(1000), ..RARE_LOSS };
+    let summaries = (0..40).map(|seed| with_known(RARE_LOSS, large, seed));
+    let seen = Vec::from_iter(
+        summaries.filter(|summary| summary.count(Status::Known) + summary.count(Status::Failed) > 0),
+    );
+
+    assert!(seen.len() >= 5 && seen.iter().all(|summary| code(summary) != 0));
+    expect![[r#""#]].assert_eq(&answer(&seen[0]));
+}
+
+#[test]
+fn release_that_repairs_a_loss_at_the_last_stop_passes_unless_it_loses_more() {
+    let old = always(Loses(20), LastStop);
+    let night = |build: Vec<Flaw>| {
+        Night { baseline: Some(vec![old]), build, budget: AMPLE, ..Night::default() }.run().summary
+    };
+
+    expect![[r#""#]].assert_eq(&answer(&night(Vec::new())));
+    assert_eq!(code(&night(vec![always(Loses(900), OldData)])), 1);
+}
+
+#[test]
+fn answer_names_a_difference_with_its_figures_and_the_offered_entry_accepts_it() {
+    let change = Harmful(always(Refuses("write", 33), Fault("pause")), 1);
+    expect![[r#""#]].assert_eq(&answer(&release(change, None, AMPLE, 1).summary));
+
+    let Harmful(flaw, _) = change else { unreachable!() };
+    let accepted =
+        Known { kind: "regression:failed-requests".into(), name: Some("write".into()), ..entry(&RARE_LOSS) };
+    let night = Night {
+        baseline: Some(Vec::new()),
+        build: vec![flaw],
+        known: vec![accepted],
+        budget: AMPLE,
+        ..Night::default()
+    };
+    assert_eq!(code(&night.run().summary), 0);
+}
+
+#[test]
+fn requirement_that_a_known_failure_always_blocks_passes_a_night_and_decides_no_release() {
+    let bug = always(StaysDown("stale lock"), Anywhere);
+    let night = Night { build: vec![bug], known: vec![entry(&bug)], budget: AMPLE, ..Night::default() };
+
+    let summary = night.run().summary;
+    assert_eq!(code(&summary), 0);
+    expect![[r#""#]].assert_eq(&reports::campaign::limits(&summary).join("\n"));
+
+    let bug = always(StaysDown("stale lock"), Fault("kill"));
+    let mut night =
+        Night { baseline: Some(vec![bug]), build: vec![bug], budget: Duration::from_secs(150), ..night };
+    assert_eq!(code(&night.run().summary), 0, "the upgrade without faults has compared the replicas");
+
+    night.build.push(always(StaysDown("stale lock"), Fault("upgrade")));
+    night.baseline = Some(night.build.clone());
+    assert_eq!(code(&night.run().summary), 3);
+}
+
+#[test]
+fn other_runs_make_up_only_for_a_requirement_that_they_show() {
+    let night = |flaw| Night { build: vec![flaw], budget: AMPLE, ..Night::default() }.run().summary;
+
+    expect![[r#""#]].assert_eq(&reports::campaign::headline(&night(always(Refuses("cas", 100), Anywhere))));
+    assert_eq!(code(&night(always(Refuses("cas", 100), Fault("pause")))), 0);
+    assert_eq!(code(&night(always(NeverFailsOver, Anywhere))), 3);
+    assert_eq!(code(&night(always(Idles, Fault("kill")))), 0);
+}
+
+#[test]
+fn night_fails_while_a_known_bug_is_far_larger_than_its_record() {
+    let after = |before: Option<Summary>, writes| {
+        let bug = always(Loses(writes), Fault("kill"));
+        Night { build: vec![bug], known: vec![entry(&bug)], budget: AMPLE, before, ..Night::default() }
+            .run()
+            .summary
+    };
+    let first = after(None, 4);
+    let like = after(Some(first.clone()), 18);
+    let larger = after(Some(first.clone()), 300);
+    let next = after(Some(larger.clone()), 300);
+
+    assert_eq!([&first, &like, &larger, &next].map(code), [0, 0, 1, 1]);
+    expect![[r#""#]].assert_eq(&reports::campaign::limits(&larger).join("\n"));
+}
