@@ -35,6 +35,8 @@ pub(crate) const VERBS: &str = r"\b(?:was sent|terminated|exited|exit signal|kil
 pub(crate) const PANICS: [&str; 4] = ["panic: ", "panicked at ", "panic serving ", "panic recovered"];
 /// How Go's runtime begins a failure that no program can recover from. Only the goroutines below tell it from a program's own words.
 pub(crate) const GO_THROW: &str = "fatal error: ";
+/// How Python and Java, and Ruby, report a thread that an exception has ended.
+pub(crate) const DEAD_THREADS: [&str; 2] = ["Exception in thread ", "> terminated with exception"];
 
 /// Whether a line begins a panic. An option such as `abort_on_panic: false` does not.
 pub(crate) fn is_panic(line: &str) -> bool {
@@ -43,6 +45,23 @@ pub(crate) fn is_panic(line: &str) -> bool {
         !before.ends_with(|c: char| c.is_alphanumeric() || "_-.".contains(c)) || before.ends_with("\\n")
     };
     PANICS.iter().any(|beginning| line.match_indices(beginning).any(is_word))
+}
+
+/// Whether a line has the exception of which a thread of Java has died. That of `main` is how a program exits with an error.
+pub(crate) fn has_dead_thread(line: &str) -> bool {
+    let thread = line.split_once(DEAD_THREADS[0]).map_or("", |(_, thread)| thread);
+    thread.starts_with('"') && !thread.starts_with(r#""main""#)
+}
+
+/// Whether a line says that a thread of Python or Ruby has died of the exception below it.
+pub(crate) fn announces_dead_thread(line: &str) -> bool {
+    let is_of_java = line.contains(r#"in thread ""#);
+    !is_of_java && line.ends_with(':') && DEAD_THREADS.iter().any(|part| line.contains(part))
+}
+
+/// Whether a line begins that exception: a traceback of Python, or the place and the message as Ruby writes them.
+pub(crate) fn begins_exception(line: &str) -> bool {
+    line.contains("Traceback (most recent call last):") || line.contains(":in '") || line.contains(":in `")
 }
 
 /// Whether a server reports the panic of one request, and goes on.

@@ -15,7 +15,7 @@ use super::exceptions::{self, Exceptions};
 use super::symptoms::{Line, Symptoms};
 use crate::any_of::AnyOf;
 use crate::logs::aborts::{self, Sender};
-use crate::logs::crash_lines::{self, CHILD_HINTS, GO_THROW, PANICS};
+use crate::logs::crash_lines::{self, CHILD_HINTS, DEAD_THREADS, GO_THROW, PANICS};
 use crate::logs::entry::Entry;
 use crate::logs::{BLOCK_BYTES, plain, read_lines, sanitizer, without_escapes};
 
@@ -40,7 +40,7 @@ pub(super) struct Found {
     pub(super) child_crashes: Symptoms,
     /// Those that say that one was aborted, perhaps by its manager.
     pub(super) aborts: Symptoms,
-    /// Other lines that begin a panic.
+    /// Other lines that begin a panic, and the exceptions of which threads have died.
     pub(super) panics: Symptoms,
     /// Without their node and file.
     pub(super) exceptions: Exceptions,
@@ -71,6 +71,7 @@ impl Rules {
                     &CHILD_HINTS,
                     &aborts::HINTS,
                     &PANICS,
+                    &DEAD_THREADS,
                     &[GO_THROW],
                     &exceptions::HINTS,
                 ]
@@ -156,6 +157,10 @@ enum Sort {
     Panic,
     /// A panic if goroutines follow.
     Throw,
+    /// The exception of which a thread has died.
+    DeadThread,
+    /// The line above such an exception. It takes its place if another thread has written in between.
+    Heading,
 }
 
 impl Scan<'_> {
@@ -193,15 +198,26 @@ impl Scan<'_> {
 
     fn line(&mut self, bytes: &[u8]) {
         let text = String::from_utf8_lossy(bytes);
-        let is_allowed = self.rules.allowed.is_match(bytes);
+        let mut is_allowed = self.rules.allowed.is_match(bytes);
+
+        // The same bug ends another thread each time, so only the exception is its name.
+        let heading =
+            self.open.pop_if(|open| open.sort == Sort::Heading && crash_lines::begins_exception(&text));
         let is_in_traceback = self.add_to_open(&text, is_allowed);
 
         let is_report = sanitizer::is_header(&text);
-        if is_in_traceback && !is_report || !self.rules.noteworthy.is_match(bytes) {
+        if is_in_traceback && !is_report || heading.is_none() && !self.rules.noteworthy.is_match(bytes) {
             return;
         }
-        let is_forbidden = is_report || self.rules.forbidden.is_match(bytes);
-        let Some(sort) = is_forbidden.then_some(Sort::Forbidden).or_else(|| sort_of(text.trim())) else {
+        let sort = match heading {
+            _ if is_report || self.rules.forbidden.is_match(bytes) => Some(Sort::Forbidden),
+            Some(heading) => {
+                is_allowed |= heading.is_allowed;
+                Some(Sort::DeadThread)
+            }
+            None => sort_of(text.trim()),
+        };
+        let Some(sort) = sort else {
             if !is_allowed && !self.is_tolerated {
                 self.note_exception(text.trim());
             }
@@ -231,29 +247,42 @@ impl Scan<'_> {
             is_in_traceback |= lacked_message && open.sort == Sort::Forbidden && !open.is_allowed;
 
             let belongs = open.entry.add(text);
+
+            // A thread has died of the last exception of a chain, whichever it was handling.
+            if open.sort == Sort::DeadThread {
+                if belongs {
+                    self.open.push(open)
+                } else {
+                    self.finish(open)
+                }
+                continue;
+            }
+
             let is_message = lacked_message && !open.entry.lacks_message();
             let is_detail = belongs && open.entry.is_report_of_sanitizer() && sanitizer::is_detail(text);
             open.is_allowed |= is_allowed && (is_message || is_detail);
 
-            // Each traceback of a chain is forbidden or allowed by itself.
+            // Each other traceback of a chain is forbidden or allowed by itself.
             if belongs && !open.entry.is_whole_traceback() { self.open.push(open) } else { self.finish(open) }
         }
         is_in_traceback
     }
 
     fn finish(&mut self, open: Open) {
+        let text = open.entry.text();
         let symptoms = match open.sort {
             Sort::Throw if !open.entry.has_goroutine() => return,
+            Sort::DeadThread if self.rules.allowed.is_match(text.as_bytes()) => &mut self.found.allowed,
             _ if open.is_allowed => &mut self.found.allowed,
             _ if open.is_tolerated => &mut self.found.tolerated,
             Sort::Forbidden => &mut self.found.forbidden,
             Sort::ChildCrash => &mut self.found.child_crashes,
             Sort::Abort => &mut self.found.aborts,
-            Sort::Panic | Sort::Throw => &mut self.found.panics,
+            Sort::Panic | Sort::Throw | Sort::DeadThread | Sort::Heading => &mut self.found.panics,
         };
 
         let number = open.number + open.entry.message_offset as u64;
-        symptoms.add(Line { time: open.time, number, text: open.entry.text() });
+        symptoms.add(Line { time: open.time, number, text });
     }
 
     fn note_exception(&mut self, text: &str) {
@@ -278,6 +307,8 @@ fn sort_of(text: &str) -> Option<Sort> {
         _ if crash_lines::is_child_crash(text) => Some(Sort::ChildCrash),
         Some(Sender::ChildOrManager) => Some(Sort::Abort),
         None if crash_lines::is_panic(text) => Some(Sort::Panic),
+        None if crash_lines::has_dead_thread(text) => Some(Sort::DeadThread),
+        None if crash_lines::announces_dead_thread(text) => Some(Sort::Heading),
         None => text.starts_with(GO_THROW).then_some(Sort::Throw),
     }
 }
@@ -380,6 +411,60 @@ mod tests {
         assert_eq!(found(&[], 0..0), [vec![rust, go], vec![], vec![]]);
         assert_eq!(found(&[], 0..1), [vec![go], vec![rust], vec![]]);
         assert_eq!(found(&["no such segment"], 0..0), [vec![go], vec![], vec![rust]]);
+    }
+
+    const PYTHON_THREAD: &str = "Exception in thread Thread-3 (save):\nTraceback (most recent call last):\n  \
+        File \"/a/kv.py\", line 7, in save\nKeyError: 'k'\n";
+
+    /// The panics, the forbidden lines and the allowed ones.
+    fn sorted(text: &str, forbidden: &[&str], allowed: &[&str]) -> [Vec<String>; 3] {
+        let found = search(text, &Rules::new(forbidden, allowed).unwrap(), KeptLog::default());
+        [found.panics, found.forbidden, found.allowed]
+            .map(|all| Vec::from_iter(all.lines().into_iter().map(|line| line.text)))
+    }
+
+    #[test]
+    fn thread_that_dies_of_an_exception_is_a_panic() {
+        let java = "Exception in thread \"pool-1\" java.lang.IllegalStateException: the log is closed";
+        let ruby = "kv.rb:4:in 'Log#save': the log is closed (IOError)";
+        let heading = "#<Thread:0x55d0 kv.rb:3 run> terminated with exception (report_on_exception is true):";
+        let text = format!(
+            "{PYTHON_THREAD}served\n{java}\n\tat a.Log.sync(Log.java:7)\n{heading}\n{ruby}\n\tfrom kv.rb:3:in 'block'\n\
+             Exception in thread saver:\nanother thread has written this\n"
+        );
+
+        let [panics, ..] = sorted(&text, &[], &[]);
+        assert_eq!(panics, ["KeyError: 'k'\nin kv.save", java, ruby, "Exception in thread saver:"]);
+    }
+
+    #[test]
+    fn exception_that_is_handled_or_ends_the_program_is_no_panic() {
+        let traceback = PYTHON_THREAD.split_once('\n').unwrap().1;
+        let text = format!(
+            "Exception occurred during processing of request from ('10.0.0.1', 7)\n{traceback}\
+             ERROR Exception in thread Thread[ReadStage-1,5,main]\njava.io.IOException: closed\n\
+             Exception in thread \"main\" java.io.IOException: closed\n\tat a.Main.main(Main.java:7)\n"
+        );
+        assert_eq!(sorted(&text, &[], &[])[0], [""; 0]);
+    }
+
+    #[test]
+    fn dead_thread_is_either_forbidden_or_allowed_by_its_name_or_its_last_exception() {
+        let counts = |text: &str, forbidden: &[&str], allowed: &[&str]| {
+            sorted(text, forbidden, allowed).map(|lines| lines.len())
+        };
+        assert_eq!(counts(PYTHON_THREAD, &["Traceback"], &[]), [0, 1, 0]);
+        assert_eq!(counts(PYTHON_THREAD, &["Traceback"], &["(save)"]), [0, 1, 0]);
+        assert_eq!(counts(PYTHON_THREAD, &["Traceback"], &["KeyError"]), [0, 0, 1]);
+        assert_eq!(counts(PYTHON_THREAD, &[], &["KeyError"]), [0, 0, 1]);
+        assert_eq!(counts(PYTHON_THREAD, &[], &["(save)"]), [0, 0, 1]);
+
+        let chain = format!(
+            "{PYTHON_THREAD}\nDuring handling of the above exception, another exception occurred:\n\n\
+             Traceback (most recent call last):\n  File \"/a/kv.py\", line 9, in save\nNameError: retry\n"
+        );
+        assert_eq!(counts(&chain, &[], &["KeyError"]), [1, 0, 0]);
+        assert_eq!(counts(&chain, &[], &["NameError"]), [0, 0, 1]);
     }
 
     #[test]
