@@ -107,7 +107,7 @@ impl<S: ExaminedSystem> Examination<'_, S> {
         let time = self.system.now();
         let nodes = self.system.roles().into_iter().flat_map(|role| role.nodes);
 
-        // A node that still serves other keys has not got over its fault.
+        // A node that serves other keys may not have got over its fault, so its refusals prove nothing.
         for node in nodes.filter(|node| self.system.was_exposed(node)) {
             let is_asked = self.system.client_nodes().contains(&node);
             let refusals = probed.failed.iter().flat_map(|pending| &pending.refusals);
@@ -124,11 +124,11 @@ impl<S: ExaminedSystem> Examination<'_, S> {
             return false;
         }
 
-        if let Some(node) = refusing.iter().find(|node| self.system.has_met_later_fault(node)) {
+        if let Some(node) = refusing.iter().find(|node| !self.system.may_have_exited(node)) {
             let function = probed.failed[0].probe.function;
             let detail = format!(
                 "`{function}` kept failing until {node} was restarted. It is unknown whether the cause was a fault under which \
-                 {node} may exit, or a later one."
+                 {node} may exit, because it had served other requests since then."
             );
             self.system.record(Observation::Caveat(Caveat::Untested { detail })).await;
         }
@@ -192,11 +192,11 @@ impl<S: ExaminedSystem> Examination<'_, S> {
                     let refusals = pending.decisive();
                     let is_served = probed.served.iter().any(|probe| probe.kind == pending.probe.kind);
 
-                    // An absent key can have an error of its own, which the load has seldom seen.
+                    // An error from before the faults may depend on the key, as that of an absent one does.
                     let is_of_key = |one: &&Refusal| match pending.probe.key {
                         ProbedKey::New(_) => one.usual >= Usual::Passing,
                         ProbedKey::Old(_) => one.usual >= Usual::Passing && one.may_be_of_state,
-                        ProbedKey::Any => false,
+                        ProbedKey::Any => one.usual == Usual::OfServer,
                     };
                     is_served && refusals.iter().all(is_of_key)
                         || refusals.iter().any(|one| one.may_be_result)
@@ -221,7 +221,7 @@ impl<S: ExaminedSystem> Examination<'_, S> {
             match attempt {
                 Attempt::Served => probed.served.push(pending.probe),
                 Attempt::Unsent => probed.unsent.push(pending.probe),
-                Attempt::Refused(_) if has_left || probed.was_refused_before(&pending, nodes) => {}
+                Attempt::Refused(_) if has_left || probed.is_result(&pending, nodes) => {}
                 Attempt::Refused(_) => probed.failed.push(pending),
             }
         }
@@ -327,8 +327,8 @@ impl Probed {
         next
     }
 
-    /// Whether the system serves this function, and did not serve every such request before the faults either.
-    fn was_refused_before(&self, pending: &Pending, nodes: &[NodeId]) -> bool {
+    /// Whether the system serves this function of the user, and its refusal is a result such as "sold out".
+    fn is_result(&self, pending: &Pending, nodes: &[NodeId]) -> bool {
         if !pending.has_asked_all(nodes) || self.served.iter().all(|probe| probe.kind != pending.probe.kind) {
             return false;
         }
@@ -338,7 +338,7 @@ impl Probed {
             // The load may have brought an old key into a state in which a user's function is rightly refused.
             ProbedKey::Old(_) => refusals.iter().any(|refusal| refusal.may_be_result),
             ProbedKey::New(_) | ProbedKey::Any => {
-                refusals.iter().all(|refusal| refusal.usual == Usual::OfServer)
+                refusals.iter().all(|refusal| refusal.may_be_result && refusal.usual == Usual::OfServer)
             }
         }
     }

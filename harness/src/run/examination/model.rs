@@ -35,7 +35,8 @@ pub(super) struct Node {
     pub(super) other_digest_until: Duration,
     pub(super) forgets_n2_until: Duration,
     pub(super) may_have_exited: bool,
-    pub(super) has_met_later_fault: bool,
+    /// Since a fault under which it could have exited.
+    pub(super) has_worked_again: bool,
     /// Until then, it refuses `cas` on these keys, or leaves it unanswered.
     pub(super) stuck_until: Duration,
     pub(super) stuck_keys: Range<u64>,
@@ -192,15 +193,11 @@ impl ExaminedSystem for Model {
     }
 
     fn was_exposed(&self, node: &NodeId) -> bool {
-        self.node(node).may_have_exited
+        self.node(node).may_have_exited || self.node(node).has_worked_again
     }
 
     fn may_have_exited(&self, node: &NodeId) -> bool {
         self.node(node).may_have_exited
-    }
-
-    fn has_met_later_fault(&self, node: &NodeId) -> bool {
-        self.node(node).has_met_later_fault
     }
 
     fn was_added_again(&self, node: &NodeId) -> Option<bool> {

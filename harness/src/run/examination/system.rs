@@ -40,9 +40,6 @@ pub(in crate::run) trait ExaminedSystem {
     /// The same, unless it was seen to work again.
     fn may_have_exited(&self, node: &NodeId) -> bool;
 
-    /// Whether such a node has worked again, and another fault has come since its own.
-    fn has_met_later_fault(&self, node: &NodeId) -> bool;
-
     /// `None` if the run has not tried to change that member. Otherwise whether its last request added it, and succeeded.
     fn was_added_again(&self, node: &NodeId) -> Option<bool>;
 

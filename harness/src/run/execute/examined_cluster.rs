@@ -246,12 +246,6 @@ impl ExaminedSystem for ExaminedCluster<'_> {
         !self.last_work_of(node).is_some_and(has_recovered)
     }
 
-    fn has_met_later_fault(&self, node: &NodeId) -> bool {
-        let Some(grace) = self.cluster.processes.outlived_exposure(node) else { return false };
-        self.run.sink.activity().last_disturbance() > self.run.sink.time_of(grace.start)
-            && !self.may_have_exited(node)
-    }
-
     fn was_added_again(&self, node: &NodeId) -> Option<bool> {
         self.cluster.changed_members.lock().get(node).copied()
     }

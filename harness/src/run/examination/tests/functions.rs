@@ -73,18 +73,29 @@ async fn followers_may_refuse_and_cost_no_wait() {
 
 #[tokio::test(start_paused = true)]
 async fn error_from_before_the_faults_counts_if_no_key_is_served_or_only_followers_gave_it() {
-    for (usual, keys, failures) in
-        [(Usual::OfServer, 2..4, 0), (Usual::OfServer, 0..SAMPLED_KEYS, 1), (Usual::OfFollower, 2..4, 1)]
-    {
-        let examiner = Examiner::with_all(Node { usual, ..stuck(keys.clone()) }).await;
-        assert_eq!(examined(examiner).await.0.len(), failures, "{usual:?} {keys:?}");
+    for (usual, keys) in [(Usual::OfServer, 0..SAMPLED_KEYS), (Usual::OfFollower, 2..4)] {
+        let kinds = examined(Examiner::with_all(Node { usual, ..stuck(keys) }).await).await.0;
+        assert!(
+            matches!(&kinds[..], [kind] if kind.starts_with("`cas` kept failing")),
+            "{usual:?}: {kinds:?}"
+        );
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn error_that_had_passed_before_the_faults_is_a_doubt_if_it_lasts_on_new_keys() {
-    let examiner = Examiner::with_all(Node { usual: Usual::Passing, ..stuck(2..4) }).await;
-    assert_eq!(examined(examiner).await.0, ["declined"]);
+async fn error_from_before_the_faults_is_a_doubt_if_it_lasts_on_new_keys() {
+    for usual in [Usual::Passing, Usual::OfServer] {
+        let examiner = Examiner::with_all(Node { usual, ..stuck(2..4) }).await;
+        assert_eq!(examined(examiner).await.0, ["declined"], "{usual:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn error_that_was_frequent_before_the_faults_is_a_doubt_only_if_it_lasts_through_a_node() {
+    for (stuck_until, expected) in [(NEVER, &["declined"][..]), (seconds(1), &[])] {
+        let n3 = Node { usual: Usual::OfServer, stuck_until, ..stuck(0..SAMPLED_KEYS) };
+        assert_eq!(examined(Examiner::with_n3(n3).await).await.0, expected);
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -145,8 +156,8 @@ async fn shard_of_a_node_that_may_exit_may_refuse_but_not_hang_or_block_others()
 }
 
 #[tokio::test(start_paused = true)]
-async fn stuck_shard_is_a_doubt_if_a_later_fault_can_be_its_cause() {
-    let n3 = Node { may_have_exited: true, has_met_later_fault: true, ..stuck(2..4) };
+async fn stuck_shard_is_a_doubt_if_its_node_has_worked_since_its_fault() {
+    let n3 = Node { has_worked_again: true, ..stuck(2..4) };
     let mut examiner = Examiner::with_n3(n3).await;
     examiner.model.dependence = Dependence::Always;
     assert_eq!(examined(examiner).await.0, ["excused not-recovered", "excused outage", "untested"]);
