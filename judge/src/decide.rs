@@ -147,7 +147,7 @@ pub fn decide(case: &Case<'_>) -> Decision {
     let block = |check: &CheckResult| entries::block(check, &harms, evidence);
     let mut drafts =
         Vec::from_iter(checks.iter().flat_map(|check| entries::of_check(check, &judged, &block)));
-    drafts.extend(entries::waits(evidence, &harms));
+    drafts.extend(entries::waits(evidence, &timeline, &harms));
     drafts.extend(Required { evidence, assessment, measured: &measured, harms: &harms }.entries());
     drafts.push(entries::end(evidence, drafts.iter().any(|draft| draft.entry.lack().is_some())));
     drafts.extend(entries::errors(evidence, &timeline, &harms, case.error.as_ref()));

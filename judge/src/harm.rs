@@ -90,10 +90,13 @@ impl<'a> Harms<'a> {
         })
     }
 
-    /// The same for a requirement that has had several chances, each at one moment. A failure has to overlap most of them.
-    pub(crate) fn block_most(&self, chances: &[Nanos]) -> Option<Lack> {
-        let blocks =
-            Vec::from_iter(chances.iter().filter_map(|time| self.block(Needs::AllNodes(Span::at(*time)))));
+    /// The same for a requirement that has had several chances until an `end`, each at one moment. A failure has to overlap most of them.
+    pub(crate) fn block_most(&self, chances: &[Nanos], end: Nanos) -> Option<Lack> {
+        // If the system has served and its nodes came back, the run could still have met the requirement.
+        let stays_out = self.block(Needs::AllNodes(Span::at(end))).is_some();
+        let needs = if stays_out { Needs::AllNodes } else { Needs::Service };
+
+        let blocks = Vec::from_iter(chances.iter().filter_map(|time| self.block(needs(Span::at(*time)))));
         (2 * blocks.len() >= chances.len()).then(|| blocks.into_iter().next()).flatten()
     }
 

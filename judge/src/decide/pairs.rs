@@ -96,19 +96,32 @@ fn crash_blocks_what_its_node_has_missed_although_it_was_restarted_after_the_loa
 }
 
 #[test]
-fn wait_is_not_called_starved_while_a_crash_explains_it() {
-    let lack = |waited_until: u64| {
+fn crash_blocks_no_fault_if_its_node_came_back_during_the_load() {
+    let start = event(6000, "started", json!({"node": "n2", "pid": 8, "generation": 1}));
+    let run = Run::new().without(&["effect"]).with([exit(1), start]);
+    assert!(run.decision().remainder().is_some());
+}
+
+#[test]
+fn wait_is_called_starved_unless_crashes_have_left_no_quorum() {
+    let lack = |waited_until: u64, crashed: &[&str]| {
         let wait =
             json!({"kind": "starved", "time": 1_000_000 * waited_until, "awaited": "the system to serve"});
+        let exits = crashed.iter().map(|node| {
+            let mut exit = exit(EARLY);
+            exit["node"] = (*node).into();
+            exit
+        });
         let until_crash = |number| if number < 60 { Outcome::Ok } else { Outcome::Fail };
-        let run = Run::new().with([exit(EARLY)]).with_caveat(wait).changed(|run| run.outcome = until_crash);
+        let run = Run::new().with(exits).with_caveat(wait).changed(|run| run.outcome = until_crash);
 
         let decision = run.decision();
         let doubts = decision.incidents.iter().filter(|one| one.standing.is_doubt()).count();
         (doubts, decision.ledger.unexplained().any(|entry| entry.lack() == Some(&Lack::Starved)))
     };
-    assert_eq!(lack(LATE), (0, false));
-    assert_eq!(lack(EARLY - 1), (1, true));
+    assert_eq!(lack(LATE, &["n2", "n3"]), (0, false));
+    assert_eq!(lack(LATE, &["n2"]), (1, true));
+    assert_eq!(lack(EARLY - 1, &["n2", "n3"]), (1, true));
 }
 
 #[test]

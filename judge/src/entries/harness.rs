@@ -112,13 +112,15 @@ fn unverified(evidence: &Evidence<'_>) -> Option<String> {
     Some(format!("fault {fault} was injected but never verified; see {}/nemesis.jsonl", evidence.info.run_id))
 }
 
-/// The questions that got no answer while other processes held the CPUs. A dead node explains such a wait better.
-pub(crate) fn waits(evidence: &Evidence<'_>, harms: &Harms<'_>) -> Vec<Draft> {
+/// The questions that got no answer while other processes held the CPUs. Only crashes that have left no quorum explain
+/// such a wait better: after any other failure, the system might have answered.
+pub(crate) fn waits(evidence: &Evidence<'_>, timeline: &Timeline, harms: &Harms<'_>) -> Vec<Draft> {
     let waits = evidence.caveats.iter().filter_map(|caveat| {
         let Caveat::Starved { time, awaited: Some(what) } = caveat else { return None };
         let draft = starved_wait(*time, format!("{} It was waiting for {what}.", starved(*time)));
 
-        let block = harms.block(Needs::Service(Span::at(*time)));
+        let lacks_quorum = timeline.with(Fact::CrashedQuorum).any(|one| one.span.contains(*time));
+        let block = harms.block(Needs::Service(Span::at(*time))).filter(|_| lacks_quorum);
         Some(
             draft.unless_blocked(block.filter(|lack| matches!(lack, Lack::Blocked { anomaly: Some(_), .. }))),
         )

@@ -80,7 +80,7 @@ impl Required<'_> {
         if chances.is_empty() {
             chances.push(load.to);
         }
-        self.unless_upgrade(self.harms.block_most(&chances))
+        self.unless_upgrade(self.harms.block_most(&chances, load.to))
     }
 
     fn of_measured(&self, measured: &Measured) -> Draft {
