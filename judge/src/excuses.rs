@@ -125,8 +125,10 @@ pub const TABLE: &[Row] = &[
         "the system, while crashes leave the role of the clients, or one that it needs, without a quorum"),
 
     // What keeps a failure from being proven.
-    row(Fact::ChosenData, &[Outage, PartialOutage], Covers::AnyNode, Excused(Excuse::ChosenData),
+    row(Fact::ChosenData, &[Outage], Covers::AnyNode, Excused(Excuse::ChosenData),
         "a run that was unsteady before its first fault, with data that an exploration chose"),
+    row(Fact::ChosenData, &[PartialOutage], Covers::AnyNode, Doubted(Doubt::Unsteady),
+        "the same"),
     row(Fact::Unsteady, &[Outage, PartialOutage], Covers::AnyNode, Doubted(Doubt::Unsteady),
         "any other run that was unsteady before its first fault"),
     row(Fact::Starvation, &[FailedRestart, UnansweredChange], Covers::AnyNode, Doubted(Doubt::Starved),

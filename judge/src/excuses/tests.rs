@@ -43,6 +43,13 @@ fn errors_after_fault(node: &str, anomaly: &str) -> Value {
     json!({"kind": "errors-after-fault", "time": ms(AT), "node": node, "anomaly": anomaly, "error": "500"})
 }
 
+#[test]
+fn chosen_data_excuses_no_function_of_a_system_that_serves() {
+    let chosen = Circumstance::new(Fact::ChosenData, Span::ALWAYS);
+    let failures = failing(PartialOutage).changed(|run| run.circumstances.push(chosen)).failures();
+    assert_eq!(failures[0].standing, Doubted(Doubt::Unsteady));
+}
+
 /// The first run is inside a row, and all others are just outside.
 ///
 /// The match has no wildcard, so that a new fact does not compile without its cases.
@@ -205,6 +212,10 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
             match sign {
                 Exit | FailedRestart | ForbiddenLine | Silence | Refusal => runs.push(undone(AT - 50, "n1")),
                 Outage => runs.push(undone(AT - 100, "n2")),
+                FailedTest => {
+                    let before_load = json!({"node": "n2", "pid": 7, "generation": 1, "undone_sync": ms(9)});
+                    runs.push(failing(sign).with([event(AT - 50, "started", before_load)]));
+                }
                 _ => {}
             }
             runs

@@ -75,7 +75,10 @@ impl UndoneSync {
             (Sign::WrongResult, Proof::Anomaly(anomaly)) => {
                 seen.check != "availability" && self.explains_result(anomaly, operations)
             }
-            (Sign::FailedTest, _) => self.started <= time,
+            // A test does not say which write it misses, so any execution from before the call can have made it.
+            (Sign::FailedTest, _) => {
+                self.started <= time && (0..operations.len()).any(|at| operations.call(at) <= self.called)
+            }
             (Sign::WrongResult, _) => false,
             _ => self.explains_outage(seen.node.as_ref(), time, operations),
         }
