@@ -2,7 +2,7 @@
 //!
 //! They are repeated after the last reads of a trial, when nothing is recorded any more, so they disturb no check.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use history::{Event, EventKind};
 use workloads::{Completion, Invocation, Request};
@@ -10,47 +10,33 @@ use workloads::{Completion, Invocation, Request};
 use super::failure::Setback;
 use super::nodes::{Nodes, Wait};
 use crate::load::Load;
-use crate::load::answers::{Failure, wording};
+use crate::load::answers::Failure;
 use crate::load::probes::{is_unconditional, preparation};
-use crate::load::served::ATTEMPTS_PER_SUCCESS;
+use crate::load::served::{Usual, UsualErrors};
 
 /// Each may take the whole time limit.
 const MOST_KEPT: usize = 4;
 
-/// What a system has answered in a recording, before any of its nodes was stopped.
-#[derive(Default)]
-pub(super) struct Habits {
-    served: BTreeSet<String>,
-    /// The functions with an error that has stayed frequent, on nodes that served them. It may depend on the key.
-    errors: BTreeSet<(String, String)>,
-}
+/// What a system has answered to each function in a recording, before any of its nodes was stopped.
+pub(super) struct Habits(BTreeMap<String, UsualErrors>);
 
 impl Habits {
     pub(super) fn of(events: &[Event]) -> Self {
-        let successes = events.iter().filter(|event| event.kind == EventKind::Ok);
-        let servers = BTreeSet::from_iter(successes.map(|event| (&*event.f, event.node.as_ref())));
-
-        let mut answers = BTreeMap::<&str, u64>::new();
-        let mut errors = BTreeMap::<(&str, String), u64>::new();
-        for event in events[events.len() / 2..].iter().filter(|event| event.kind != EventKind::Invoke) {
-            if servers.contains(&(&*event.f, event.node.as_ref())) {
-                *answers.entry(&event.f).or_default() += 1;
-                event
-                    .error
-                    .iter()
-                    .for_each(|error| *errors.entry((&event.f, wording(error))).or_default() += 1);
-            }
+        let mut functions = BTreeMap::<String, UsualErrors>::new();
+        for event in events.iter().filter(|event| event.kind != EventKind::Invoke) {
+            let Some(node) = &event.node else { continue };
+            let error = (event.kind != EventKind::Ok).then(|| event.error.as_deref().unwrap_or_default());
+            functions.entry(event.f.clone()).or_default().observe(node, error);
         }
+        Self(functions)
+    }
 
-        errors.retain(|(function, _), count| *count * ATTEMPTS_PER_SUCCESS >= answers[function]);
-        Self {
-            served: servers.into_iter().map(|(function, _)| function.to_owned()).collect(),
-            errors: errors.into_keys().map(|(function, error)| (function.to_owned(), error)).collect(),
-        }
+    fn serves(&self, function: &str) -> bool {
+        self.0.get(function).is_some_and(UsualErrors::was_served)
     }
 
     pub(super) fn has(&self, function: &str, error: &str) -> bool {
-        self.errors.contains(&(function.to_owned(), wording(error)))
+        self.0.get(function).is_some_and(|errors| errors.usual(error) == Usual::OfServer)
     }
 }
 
@@ -70,13 +56,13 @@ impl Refusals {
 
         // The others depend on a session, a lease or a model of the user, so they may be refused for good.
         let can_repeat = is_unconditional(&invocation)
-            || preparation(&invocation).is_some() && habits.served.contains("write")
+            || preparation(&invocation).is_some() && habits.serves("write")
             || matches!(invocation, Invocation::Request(Request::Transaction { .. }));
         // Such a workload writes each key once, and a system may refuse a second write.
         let may_be_done = load.workload.properties().reads_back && matches!(completion, Completion::Info(_));
 
         // A system that is still starting refuses everything, so the latest say the most.
-        if can_repeat && !may_be_done && habits.served.contains(function) && !habits.has(function, &error) {
+        if can_repeat && !may_be_done && habits.serves(function) && !habits.has(function, &error) {
             self.0.retain(|earlier| (earlier.function(), earlier.key()) != (function, invocation.key()));
             self.0.insert(0, invocation);
             self.0.truncate(MOST_KEPT);

@@ -301,7 +301,7 @@ impl<'a> Prober<'a> {
 
     fn usual_of(&self, name: &str, error: &str) -> Usual {
         let named = self.functions.all.iter().filter(|function| function.name == name);
-        named.map(|function| function.usual(error)).max().unwrap_or_default()
+        named.map(|function| function.errors.usual(error)).max().unwrap_or_default()
     }
 
     fn on_new_key(&self, function: &ServedFunction, number: u64) -> Option<Invocation> {
@@ -405,7 +405,7 @@ impl<'a> Prober<'a> {
             key: invocation.first_key().map(str::to_owned),
             is_prompt: !is_silence(&error) && took < PROMPT_ERROR.min(timeout),
             may_be_result: may_be_rightful && !self.functions.own.is_empty(),
-            usual: function.usual(&error),
+            usual: function.errors.usual(&error),
             may_be_of_state: !is_unconditional(invocation),
             error: error.lines().take(1).collect(),
         })

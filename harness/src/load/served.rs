@@ -2,7 +2,7 @@
 //!
 //! [Probes](super::probes) ask for the same after the faults. The memory does not grow with the load.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use history::{Nanos, NodeId};
 use workloads::own::OwnTemplate;
@@ -11,7 +11,7 @@ use workloads::{Feature, Invocation, Request};
 use super::answers::wording;
 
 /// A node serves a function steadily if it succeeds once in so many attempts. The others may conflict, or belong to other shards.
-pub(crate) const ATTEMPTS_PER_SUCCESS: u64 = 10;
+const ATTEMPTS_PER_SUCCESS: u64 = 10;
 const MOST_USUAL_ERRORS: usize = 100;
 /// How many answers before the first fault are kept. The later half of them shows which errors last.
 const LAST_ANSWERS: usize = 200;
@@ -35,9 +35,7 @@ pub(super) struct ServedFunction {
     features: Vec<Feature>,
     /// What each node did before the first fault.
     nodes: BTreeMap<NodeId, Tally>,
-    usual_errors: BTreeMap<String, Usual>,
-    /// The errors, or `None`, of the nodes that had served it.
-    last_answers: VecDeque<Option<String>>,
+    pub(super) errors: UsualErrors,
     first: Vec<Example>,
     latest: VecDeque<Example>,
     failing: VecDeque<Example>,
@@ -70,6 +68,16 @@ pub(crate) enum Usual {
     Passing,
     /// From such a node, and often until the first fault. The error may depend on the key.
     OfServer,
+}
+
+/// Tells the lasting errors of a function from the passing ones, by its answers before the first fault.
+#[derive(Default, Clone)]
+pub(crate) struct UsualErrors {
+    servers: BTreeSet<NodeId>,
+    /// None is [`Usual::OfServer`], which only the last answers show.
+    seen: BTreeMap<String, Usual>,
+    /// The errors, or `None`, of the nodes that had served it.
+    last_answers: VecDeque<Option<String>>,
 }
 
 /// An operation of the load that has ended.
@@ -113,18 +121,15 @@ impl ServedFunctions {
     }
 }
 
-impl ServedFunction {
-    fn count(&mut self, ended: &Ended<'_>) {
-        let tally = self.nodes.entry(ended.node.clone()).or_default();
-        let error = ended.error.map(wording);
-
-        tally.attempts += 1;
-        if error.is_none() {
-            tally.successes += 1;
-            tally.served = Some((tally.served.map_or(ended.time, |(first, _)| first), ended.time));
+impl UsualErrors {
+    /// `error` is `None` if the node has served it.
+    pub(crate) fn observe(&mut self, node: &NodeId, error: Option<&str>) {
+        let error = error.map(wording);
+        if error.is_none() && !self.servers.contains(node) {
+            self.servers.insert(node.clone());
         }
 
-        let has_served = tally.successes > 0;
+        let has_served = self.servers.contains(node);
         if has_served {
             self.last_answers.push_back(error.clone());
         }
@@ -132,10 +137,39 @@ impl ServedFunction {
             self.last_answers.pop_front();
         }
 
-        if let Some(error) = error.filter(|_| self.usual_errors.len() < MOST_USUAL_ERRORS) {
-            let known = self.usual_errors.entry(error).or_default();
+        if let Some(error) = error.filter(|_| self.seen.len() < MOST_USUAL_ERRORS) {
+            let known = self.seen.entry(error).or_default();
             *known = (*known).max(if has_served { Usual::Passing } else { Usual::OfFollower });
         }
+    }
+
+    pub(crate) fn was_served(&self) -> bool {
+        !self.servers.is_empty()
+    }
+
+    pub(crate) fn usual(&self, error: &str) -> Usual {
+        let error = wording(error);
+        let later_half = self.last_answers.range(self.last_answers.len() / 2..);
+        let answers = later_half.len() as u64;
+        let refusals = later_half.filter(|answer| answer.as_ref() == Some(&error)).count() as u64;
+
+        if refusals > 0 && refusals * ATTEMPTS_PER_SUCCESS >= answers {
+            return Usual::OfServer;
+        }
+        self.seen.get(&error).copied().unwrap_or_default()
+    }
+}
+
+impl ServedFunction {
+    fn count(&mut self, ended: &Ended<'_>) {
+        let tally = self.nodes.entry(ended.node.clone()).or_default();
+        tally.attempts += 1;
+        if ended.error.is_none() {
+            tally.successes += 1;
+            tally.served = Some((tally.served.map_or(ended.time, |(first, _)| first), ended.time));
+        }
+
+        self.errors.observe(ended.node, ended.error);
     }
 
     fn remember(&mut self, invocation: &Invocation, is_failing: bool) {
@@ -175,18 +209,6 @@ impl ServedFunction {
         times.is_some_and(|times| {
             times.iter().map(|(first, _)| first).max() < times.iter().map(|(_, last)| last).min()
         })
-    }
-
-    pub(super) fn usual(&self, error: &str) -> Usual {
-        let error = wording(error);
-        let later_half = self.last_answers.range(self.last_answers.len() / 2..);
-        let answers = later_half.len() as u64;
-        let refusals = later_half.filter(|answer| answer.as_ref() == Some(&error)).count() as u64;
-
-        if refusals > 0 && refusals * ATTEMPTS_PER_SUCCESS >= answers {
-            return Usual::OfServer;
-        }
-        self.usual_errors.get(&error).copied().unwrap_or_default()
     }
 
     /// One for each key: first those that have failed since, then the oldest and the newest in turn.
@@ -243,7 +265,7 @@ mod tests {
         let writes = [(2, 0, Some("503: n1 leads")), (1, 0, None), (1, 1, Some("409: conflict"))];
         let usual = |is_before_faults| {
             ["503: n3 leads", "409: conflict", "500: broken"]
-                .map(|error| after(&writes, is_before_faults).usual(error))
+                .map(|error| after(&writes, is_before_faults).errors.usual(error))
         };
         assert_eq!(usual(true), [Usual::OfFollower, Usual::OfServer, Usual::No]);
         assert_eq!(usual(false), [Usual::No; 3]);
@@ -253,7 +275,7 @@ mod tests {
     fn burst_of_errors_and_a_rare_one_are_passing() {
         let served = vec![(1, 0, None); 40];
         let burst = vec![(1, 0, Some("503: busy")); 20];
-        let usual = |writes: &[&[_]]| after(&writes.concat(), true).usual("503: busy");
+        let usual = |writes: &[&[_]]| after(&writes.concat(), true).errors.usual("503: busy");
 
         assert_eq!(usual(&[&served[..1], &burst, &served]), Usual::Passing);
         assert_eq!(usual(&[&served, &burst[..1]]), Usual::Passing);
