@@ -68,8 +68,7 @@ pub(super) fn judge(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> an
         (checked, questions) = judge_as(paths, &Reading { keeps_echoes: true, ..reading.clone() }, budget)?;
     }
 
-    let is_readable_again = paths.iter().all(|path| !path.exists() || path.is_file());
-    for question in questions.into_iter().filter(|_| is_readable_again) {
+    for question in questions.into_iter().filter(|_| is_readable_again(paths)) {
         if question.settled_by.contains(&checked.verdict.outcome) {
             continue;
         }
@@ -82,6 +81,10 @@ pub(super) fn judge(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> an
     }
     assumed_state::qualify(&mut checked);
     Ok(checked.render())
+}
+
+fn is_readable_again(paths: &[PathBuf]) -> bool {
+    paths.iter().all(|path| !path.exists() || path.is_file())
 }
 
 /// Checks one reading, and returns the questions about it.
@@ -134,9 +137,22 @@ fn judge_as(paths: &[PathBuf], reading: &Reading, budget: &Budget) -> anyhow::Re
         checked.verdict.withdraw(reason, "the unit of the times is unknown");
     }
     omissions::qualify(&mut checked, &omitted);
-    if let Some(field) = possible_key {
-        keys::qualify(&mut checked, &field);
+    let Some(field) = possible_key else { return Ok((checked, questions)) };
+
+    // If both readings have a violation, that with keys is shown: the other proof may mix several objects.
+    let is_violated = |checked: &Draft| checked.verdict.outcome == RunOutcome::Violation;
+    if is_violated(&checked)
+        && !reading.takes_possible_key
+        && is_readable_again(paths)
+        && let Ok(mut keyed) =
+            judge_as(paths, &Reading { takes_possible_key: true, ..reading.clone() }, budget)
+        && is_violated(&keyed.0)
+    {
+        keyed.0.remarks.push(keys::remark_on_both_readings(&field));
+        return Ok(keyed);
     }
+
+    keys::qualify(&mut checked, &field);
     Ok((checked, questions))
 }
 

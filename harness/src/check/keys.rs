@@ -50,6 +50,11 @@ pub(super) fn possible_key(input: &Input, reading: &Reading) -> Option<String> {
     input.readers.iter().filter(|_| is_open).find_map(|reader| reader.doubts().possible_key.clone())
 }
 
+pub(super) fn remark_on_both_readings(field: &str) -> String {
+    let field = shortened(field, SHOWN_CHARACTERS);
+    format!("the field `{field}` was taken for the key; the history also has a violation without keys")
+}
+
 /// Neither a violation nor its absence says anything if several objects were taken for one.
 pub(super) fn qualify(checked: &mut Draft, field: &str) {
     if checked.verdict.outcome != RunOutcome::Unknown {

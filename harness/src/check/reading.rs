@@ -74,6 +74,9 @@ pub struct Reading {
     /// See [`Choices::is_literal`].
     #[arg(skip)]
     pub(super) is_literal: bool,
+    /// See [`Choices::takes_possible_key`].
+    #[arg(skip)]
+    pub(super) takes_possible_key: bool,
     /// See [`history::import::EventReader::keeping_echoes`].
     #[arg(skip)]
     pub(super) keeps_echoes: bool,
@@ -113,6 +116,7 @@ impl Reading {
         choices.is_newest_first = self.is_newest_first;
         choices.is_nil_absent = self.nil == Some(NilReadMeaning::Absent);
         choices.is_literal = self.is_literal;
+        choices.takes_possible_key = self.takes_possible_key;
         choices
     }
 

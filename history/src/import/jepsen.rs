@@ -36,8 +36,9 @@ const WITHOUT_ARGUMENT: [&str; 6] = ["read", "get", "dequeue", "pop", "acquire",
 
 /// The records of a file.
 pub(super) enum Stream {
-    Edn(Forms),
-    Json(Objects),
+    /// These two have the name of the field that is read as the key, if it is an unknown one.
+    Edn(Forms, Option<String>),
+    Json(Objects, Option<String>),
     Log(LogLines),
     Table(Box<Table>),
     /// A file whose newest lines are first, and all its records.
@@ -66,12 +67,15 @@ impl Stream {
     /// The next record; `None` if it is neither of a client nor of the nemesis.
     pub(super) fn next(&mut self) -> Next<Option<Record>> {
         let next = match self {
-            Self::Edn(forms) => {
-                forms.next_map()?.map(|(line, map)| (line, Fields::of(map).and_then(record_or_nemesis)))
-            }
-            Self::Json(objects) => {
-                objects.next_exact(Fields::is_rounded)?.map(|(line, map)| (line, record_or_nemesis(map)))
-            }
+            Self::Edn(forms, field) => forms.next_map()?.map(|(line, map)| {
+                let entry = field.as_ref().and_then(|field| map.iter().find(|(name, _)| name == field));
+                let key = entry.map(|(_, key)| key.clone());
+                (line, Fields::of(map).and_then(|fields| record_or_nemesis(fields.or_key(key))))
+            }),
+            Self::Json(objects, field) => objects.next_exact(Fields::is_rounded)?.map(|(line, fields)| {
+                let key = field.as_ref().and_then(|field| objects.field_of_last(field));
+                (line, record_or_nemesis(fields.or_key(key)))
+            }),
             Self::Log(lines) => return lines.next(),
             Self::Table(table) => return table.next(),
             Self::Reversed(_, records) => return Ok(records.pop()),

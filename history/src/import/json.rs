@@ -54,6 +54,11 @@ impl Objects {
         Ok(Some((line, object.map_err(Stop::at(line))?)))
     }
 
+    /// A field of the object that was returned last.
+    pub(super) fn field_of_last(&self, name: &str) -> Option<serde_json::Value> {
+        serde_json::from_slice::<serde_json::Map<_, _>>(&self.bytes).ok()?.remove(name)
+    }
+
     /// Skips what is between objects. Returns the line of the next one.
     fn find_object(&mut self) -> Result<Option<u64>, Stop> {
         while let Some(byte) = self.source.peek()? {

@@ -72,6 +72,8 @@ pub struct Choices {
     pub is_literal: bool,
     /// Whether a `:read` of `nil` in a multi-register has found nothing. Otherwise its result is unknown, as in Knossos.
     pub is_nil_absent: bool,
+    /// Whether the field of [`Doubts::possible_key`] is the key.
+    pub takes_possible_key: bool,
 }
 
 /// What a file leaves open, so that several [`Choices`] are possible.
@@ -119,16 +121,16 @@ enum Inner {
 }
 
 /// The records of a file of Jepsen's family of formats, in the order of its lines.
-fn open_stream(start: Start, format: Format, choices: Choices) -> Result<Stream, Stop> {
+fn open_stream(start: Start, format: Format, choices: Choices, key: Option<String>) -> Result<Stream, Stop> {
     let has_rows = format == Format::ElleJson && start.has_rows();
     let input = start.input.ok_or_else(is_a_directory)?;
 
     Ok(match format {
         Format::JepsenLog => Stream::Log(LogLines::new(Lines::new(input), choices.is_newest_first)),
-        Format::Edn | Format::PorcupineKv => Stream::Edn(Forms::new(Source::new(input))),
+        Format::Edn | Format::PorcupineKv => Stream::Edn(Forms::new(Source::new(input)), key),
         Format::Csv => Stream::Table(Table::of_csv(input, choices)?.into()),
         _ if has_rows => Stream::Table(Table::of_objects(input, choices)?.into()),
-        _ => Stream::Json(Objects::new(Source::new(input))),
+        _ => Stream::Json(Objects::new(Source::new(input)), key),
     })
 }
 
@@ -144,9 +146,12 @@ impl Inner {
             return sessions::read(format, &start.text, input).map(Self::Complete);
         }
 
-        let unused = if format == Format::ElleJson { start.unused_fields() } else { Vec::new() };
+        let mut unused = if format == Format::ElleJson { start.unused_fields() } else { Vec::new() };
         let possible_key = start.possible_key(format);
-        let stream = open_stream(start, format, choices)?;
+        let key = possible_key.clone().filter(|_| choices.takes_possible_key);
+        unused.retain(|name| Some(name) != key.as_ref());
+
+        let stream = open_stream(start, format, choices, key)?;
         let mut stream = if choices.is_newest_first { stream.reversed()? } else { stream };
         let mut records =
             Records::new(&mut stream, independent, format == Format::PorcupineKv, choices.is_nil_absent)?;

@@ -119,6 +119,14 @@ impl Fields {
         Ok(fields)
     }
 
+    /// With this key, unless it has one.
+    pub(super) fn or_key(mut self, key: Option<Value>) -> Self {
+        if let Some(key) = key.filter(|_| self.key.is_null()) {
+            self.key = key;
+        }
+        self
+    }
+
     /// Whether a value or a key has an integer that is rounded.
     pub(super) fn is_rounded(&self) -> bool {
         [&self.value, &self.key, &self.k, &self.register, &self.object].into_iter().any(canonical::is_rounded)

@@ -50,7 +50,7 @@ impl EventReader {
         }
         let start = Start::open(&self.files[0]).ok()?;
         let choices = Choices { is_newest_first: true, ..self.choices };
-        open_stream(start, self.format, choices).ok().map(Direction::of)
+        open_stream(start, self.format, choices, None).ok().map(Direction::of)
     }
 
     pub(super) fn read_reversed(&mut self) -> Result<History, ReadError> {
