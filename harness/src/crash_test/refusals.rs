@@ -2,7 +2,7 @@
 //!
 //! They are repeated after the last reads of a trial, when nothing is recorded any more, so they disturb no check.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use history::{Event, EventKind};
 use workloads::{Completion, Invocation, Request};
@@ -10,7 +10,7 @@ use workloads::{Completion, Invocation, Request};
 use super::failure::Setback;
 use super::nodes::{Nodes, Wait};
 use crate::load::Load;
-use crate::load::answers::Failure;
+use crate::load::answers::{Failure, wording};
 use crate::load::probes::{is_unconditional, preparation};
 use crate::load::served::{Usual, UsualErrors};
 
@@ -41,7 +41,19 @@ impl Habits {
 }
 
 #[derive(Clone, Default)]
-pub(super) struct Refusals(Vec<Invocation>);
+pub(super) struct Refusals {
+    invocations: Vec<Invocation>,
+    /// The functions and the [wording] of their errors, since the first start has acknowledged a change.
+    while_serving: BTreeSet<(&'static str, String)>,
+    is_serving: bool,
+}
+
+/// Why a change was not served in the end.
+pub(super) struct Unserved {
+    pub(super) setback: Setback,
+    /// Whether the first start gave the same error while it served others. The second crash is then not its cause.
+    pub(super) is_of_first_start: bool,
+}
 
 impl Refusals {
     pub(super) fn note(
@@ -51,6 +63,7 @@ impl Refusals {
         invocation: Invocation,
         completion: &Completion,
     ) {
+        self.is_serving |= completion.is_ok();
         let Some(Failure { error, .. }) = Failure::of(completion, false) else { return };
         let function = invocation.function();
 
@@ -63,15 +76,18 @@ impl Refusals {
 
         // A system that is still starting refuses everything, so the latest say the most.
         if can_repeat && !may_be_done && habits.serves(function) && !habits.has(function, &error) {
-            self.0.retain(|earlier| (earlier.function(), earlier.key()) != (function, invocation.key()));
-            self.0.insert(0, invocation);
-            self.0.truncate(MOST_KEPT);
+            let kept = &mut self.invocations;
+            kept.retain(|earlier| (earlier.function(), earlier.key()) != (function, invocation.key()));
+            kept.insert(0, invocation);
+            kept.truncate(MOST_KEPT);
+
+            self.while_serving.extend(self.is_serving.then(|| (function, wording(&error))));
         }
     }
 
     /// Repeats each until it is served through some node.
-    pub(super) async fn repeat(&self, load: &Load, nodes: &mut Nodes<'_>) -> Result<(), Setback> {
-        for invocation in &self.0 {
+    pub(super) async fn repeat(&self, load: &Load, nodes: &mut Nodes<'_>) -> Result<(), Unserved> {
+        for invocation in &self.invocations {
             let key = invocation.key().map(|key| format!(" of key {key}")).unwrap_or_default();
             let what =
                 format!("`{}`{key} kept failing, although other changes succeeded", invocation.function());
@@ -85,7 +101,10 @@ impl Refusals {
                 let completion = invocation.perform(&mut *(load.connect)(&node, true)).await;
 
                 let Some(Failure { error, .. }) = Failure::of(&completion, false) else { break };
-                nodes.retry(&mut wait, &what, &error).await?;
+                nodes.retry(&mut wait, &what, &error).await.map_err(|setback| {
+                    let is_same = self.while_serving.contains(&(invocation.function(), wording(&error)));
+                    Unserved { is_of_first_start: is_same && setback.is_silence(), setback }
+                })?;
             }
         }
         Ok(())

@@ -13,7 +13,7 @@ use super::job::Job;
 use super::judging::{Judgement, Period};
 use super::nodes::{Nodes, Wait};
 use super::recording::Recorded;
-use super::refusals::{Habits, Refusals};
+use super::refusals::{Habits, Refusals, Unserved};
 use super::trial::Mode;
 use crate::judge::FinalState;
 use crate::judge::crash_state::Proof;
@@ -378,7 +378,7 @@ impl<'a> Requests<'a> {
     }
 
     /// This comes last, because it changes data that the history does not have.
-    pub(super) async fn repeat_refused(&self, nodes: &mut Nodes<'_>) -> Result<(), Setback> {
+    pub(super) async fn repeat_refused(&self, nodes: &mut Nodes<'_>) -> Result<(), Unserved> {
         self.refusals.repeat(&self.load, nodes).await
     }
 

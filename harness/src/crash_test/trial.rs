@@ -335,7 +335,11 @@ impl<'a> Trial<'a> {
         self.hand_over().await;
         self.requests.read(&mut self.nodes, self.recorded.do_followers_serve).await?;
         self.compare_replicas().await?;
-        self.requests.repeat_refused(&mut self.nodes).await?;
+
+        if let Err(unserved) = self.requests.repeat_refused(&mut self.nodes).await {
+            self.second_start.take_if(|_| unserved.is_of_first_start);
+            return Err(unserved.setback);
+        }
         self.nodes.crash_all(Crash::Kill).await
     }
 

@@ -28,10 +28,11 @@ fn message_that_the_next_write_brings_back_is_not_called_lost() {
 #[ignore = "part of `cargo xtask ci`"]
 fn keys_that_cannot_be_written_after_a_crash_have_not_recovered() {
     let Some(journal) = Journal::new("locked-shard", &[]) else { return };
-    let anomaly = journal.violation("--workload register").anomaly;
+    let finding = journal.violation("--workload register");
 
-    assert_eq!(anomaly.kind, "not-recovered");
-    assert_has(&anomaly.explanation, &["`write` of key k", "kept failing"]);
+    assert_eq!(finding.anomaly.kind, "not-recovered");
+    assert_has(&finding.anomaly.explanation, &["`write` of key k", "kept failing"]);
+    assert_eq!(finding.second_crash, None, "the first start has refused them already");
 }
 
 #[test]
