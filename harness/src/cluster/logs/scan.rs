@@ -248,22 +248,14 @@ impl Scan<'_> {
 
             let belongs = open.entry.add(text);
 
-            // A thread has died of the last exception of a chain, whichever it was handling.
-            if open.sort == Sort::DeadThread {
-                if belongs {
-                    self.open.push(open)
-                } else {
-                    self.finish(open)
-                }
-                continue;
-            }
-
-            let is_message = lacked_message && !open.entry.lacks_message();
+            // Each traceback of a chain is forbidden or allowed by itself, but a thread has died of the last one.
+            let stands_alone = open.sort != Sort::DeadThread;
+            let is_message = stands_alone && lacked_message && !open.entry.lacks_message();
             let is_detail = belongs && open.entry.is_report_of_sanitizer() && sanitizer::is_detail(text);
             open.is_allowed |= is_allowed && (is_message || is_detail);
 
-            // Each other traceback of a chain is forbidden or allowed by itself.
-            if belongs && !open.entry.is_whole_traceback() { self.open.push(open) } else { self.finish(open) }
+            let is_whole = stands_alone && open.entry.is_whole_traceback();
+            if belongs && !is_whole { self.open.push(open) } else { self.finish(open) }
         }
         is_in_traceback
     }
