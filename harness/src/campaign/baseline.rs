@@ -46,7 +46,7 @@ impl Cells {
             self.add_compared(Purpose::Speed, base, options.over(&with_only(&base.arguments, "none")))?;
         }
         let baseline = &self.baselines[target];
-        if baseline.skips_upgrade || baseline.differences.has_unreached_job() {
+        if baseline.skips_upgrade || baseline.differences.lacks_migration() {
             return Ok(());
         }
 

@@ -5,15 +5,19 @@
 
 mod contents;
 mod loaders;
+mod replaced;
 mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-pub(super) use self::contents::{is_code, is_shell_script};
+pub(super) use self::contents::{is_code, is_compiled, is_shell_script};
 #[cfg(test)]
 pub(super) use self::loaders::linked;
-pub(super) use self::search::Entry;
+#[cfg(test)]
+pub(super) use self::replaced::BUILT_MARK;
+pub(super) use self::replaced::Installation;
+pub(super) use self::search::{Entry, SEARCH_VARIABLES};
 use super::build_digest::{INTERPRETERS, TOOLS};
 use crate::files;
 
@@ -99,8 +103,8 @@ pub(crate) struct OwnCode {
     pub(crate) started: Option<PathBuf>,
     /// Whether its nodes have to show that they run it.
     pub(crate) needs_proof: bool,
-    /// Whether any file differs, also one that is no code.
-    pub(super) differs: bool,
+    /// The files and folders of packages that differ, also those that are no code.
+    pub(super) differing: BTreeSet<PathBuf>,
 }
 
 impl Code {
@@ -153,7 +157,7 @@ impl Code {
             proofs,
             needs_proof,
             started: started.cloned(),
-            differs: !differing.is_empty(),
+            differing: differing.into_iter().map(Path::to_owned).collect(),
         }
     }
 

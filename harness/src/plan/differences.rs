@@ -1,5 +1,8 @@
 //! Compares two builds role by role: their code, their images, and how their nodes start.
 
+mod set_up;
+
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -11,7 +14,8 @@ use machine::process::version_words;
 use targets::system::is_description;
 use targets::{Launch, Node, NodeCommand, by_role};
 
-use super::code::{Code, Entry, OwnCode, Roots};
+use self::set_up::Changes;
+use super::code::{Code, Entry, Installation, OwnCode, Roots};
 use super::upgrade::Build;
 use super::{HERE, version};
 
@@ -21,6 +25,7 @@ pub(super) struct ComparedRoles {
     pub(super) differences: Differences,
     /// The roles that an upgrade restarts or runs again, with the code of the old and of the new build.
     pub(super) replaced: BTreeMap<String, [OwnCode; 2]>,
+    changes: Changes,
 }
 
 /// One role in both builds. Each array has the old build first.
@@ -62,14 +67,18 @@ fn compare_pairs(
     let mut compared = ComparedRoles::default();
     for (role, pair) in pairs {
         let change = match &pair.nodes {
-            [old, _] if old.is_empty() => RoleChange::Added,
+            [old, _] if old.is_empty() => {
+                compared.changes.add_new_role(pair);
+                RoleChange::Added
+            }
             [_, new] if new.is_empty() => RoleChange::Removed,
             _ if pair.is_reached_by(named) => compared.add(pair, is_description(named), has_whole_server),
-            [_, new] if pair.builds[1].nodes.contains(&new[0]) => RoleChange::Unreached,
-            _ => RoleChange::UnreachedJob,
+            _ if pair.is_job(1) => RoleChange::UnreachedJob,
+            _ => RoleChange::Unreached,
         };
         compared.differences.roles.insert(role.clone(), change);
     }
+    compared.differences.changed_set_ups = compared.changes.passed_over();
     compared
 }
 
@@ -99,13 +108,19 @@ impl ComparedRoles {
 
         let own = Code::compare(&code);
         let starts = [0, 1].map(|age| pair.start(age, &roots[age]));
-        let is_changed = own.iter().any(|code| code.differs) || starts[0] != starts[1];
+        let is_changed = own.iter().any(|code| !code.differing.is_empty()) || starts[0] != starts[1];
+        self.changes.add_role(pair, &roots, &own[1], starts[0] != starts[1]);
 
         // A changed configuration must not hide that the program is the same.
         let programs = old.shared_programs(new).filter(|_| is_checkout && is_changed);
+        let installation = LazyCell::new(|| Installation::of(&roots[0], &old_path));
         for (folder, name) in old.shared_packages(new).chain(programs) {
-            let names = self.differences.shared_packages.entry(folder.display().to_string()).or_default();
-            *names = distinct(names.drain(..).chain([name.to_owned()]));
+            add_package(&mut self.differences.shared_packages, folder, name);
+            if is_checkout {
+                for replaced in installation.replaced(folder, name) {
+                    add_package(&mut self.differences.replaced_packages, folder, &replaced);
+                }
+            }
         }
         if self.differences.misplaced_code.is_none() && old_path != new_path {
             let misplaced = old.misplaced(new).or_else(|| new.misplaced(old));
@@ -138,6 +153,10 @@ impl RolePair<'_> {
             None => is_main || resolved(path) == resolved(&old.0),
         };
         is_description(named) || old != new || by_role(named).into_iter().any(is_named)
+    }
+
+    fn is_job(&self, age: usize) -> bool {
+        !self.builds[age].nodes.contains(&self.nodes[age][0])
     }
 
     fn is_spared(&self) -> bool {
@@ -182,16 +201,20 @@ impl RolePair<'_> {
             here: configuration.folder_of_nodes().map(Path::to_owned),
             included: mounted.chain(server.clone().filter(|_| has_whole_server)).collect(),
             server,
-            is_job: !build.nodes.contains(node),
+            is_job: self.is_job(age),
         }
     }
 
-    /// The command of a node in a made-up cluster, which is the same for both builds.
     fn command(&self, node: &Node) -> NodeCommand {
+        node.server.as_ref().map(|server| server.command(&self.launch(node))).unwrap_or_default()
+    }
+
+    /// A restart of a node in a made-up cluster, which is the same for both builds.
+    fn launch(&self, node: &Node) -> Launch {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
         let placed = |node: &Node| (node.id.clone(), address);
 
-        let launch = Launch {
+        Launch {
             node: node.id.clone(),
             data: "node/data".into(),
             trace: "trace".into(),
@@ -206,8 +229,7 @@ impl RolePair<'_> {
             loses_power: false,
             serves_commands: false,
             state: "state".into(),
-        };
-        node.server.as_ref().map(|server| server.command(&launch)).unwrap_or_default()
+        }
     }
 
     /// All that starts the nodes apart from the contents of files, without the place of the build.
@@ -224,15 +246,23 @@ impl RolePair<'_> {
                 )
             });
             let NodeCommand { args, env, files, directory } = self.command(node);
-            let text = format!("{} {args:?} {env:?} {files:?} {directory:?} {container:?}", node.id);
-
-            // The other place can begin with this one, or be named by both builds. The longer one is replaced first.
-            let mut places = [&roots.own, &roots.other].map(|root| root.display().to_string());
-            places.sort_by_key(|place| std::cmp::Reverse(place.len()));
-            places.iter().fold(text, |text, place| text.replace(place, HERE))
+            placeless(format!("{} {args:?} {env:?} {files:?} {directory:?} {container:?}", node.id), roots)
         };
         self.nodes[age].iter().map(of_node).collect()
     }
+}
+
+/// A text without the places of the builds.
+fn placeless(text: String, roots: &Roots) -> String {
+    // The other place can begin with this one, or be named by both builds. The longer one is replaced first.
+    let mut places = [&roots.own, &roots.other].map(|root| root.display().to_string());
+    places.sort_by_key(|place| std::cmp::Reverse(place.len()));
+    places.iter().fold(text, |text, place| text.replace(place, HERE))
+}
+
+fn add_package(by_folder: &mut BTreeMap<String, Vec<String>>, folder: &Path, name: &str) {
+    let names = by_folder.entry(folder.display().to_string()).or_default();
+    *names = distinct(names.drain(..).chain([name.to_owned()]));
 }
 
 fn resolved(path: &Path) -> PathBuf {

@@ -91,21 +91,21 @@ impl TwoBuilds {
         let given = plan.options.node_env.iter();
         let variables =
             Vec::from_iter(given.map(|given| (given.name().to_owned(), given.value().to_owned())));
-        let ComparedRoles { mut differences, replaced } =
+        let ComparedRoles { mut differences, replaced, .. } =
             differences::compare([&old, &new], named, &variables);
 
         let unchanged = differences.roles.iter().filter(|(_, change)| **change == RoleChange::Unchanged);
         let unchanged = unchanged.map(|(role, _)| role.clone()).collect();
 
         // Only a run that is about the release needs the builds to differ.
-        if plan.repeats_baseline() || !is_baseline || plan.is_bisected && !differences.has_unreached_job() {
+        if plan.repeats_baseline() || !is_baseline || plan.is_bisected && !differences.lacks_migration() {
             differences =
                 Differences { misplaced_code: differences.misplaced_code, ..Differences::default() };
         }
 
         // Without its migration, a correct build can lose data.
         let upgraded =
-            if differences.has_unreached_job() { Vec::new() } else { upgraded(&old, &new, &replaced) };
+            if differences.lacks_migration() { Vec::new() } else { upgraded(&old, &new, &replaced) };
 
         let is_same =
             |one: &Build, other: &Build| one.nodes.iter().all(|node| other.node(&node.id).is_some());

@@ -16,6 +16,7 @@ use super::{System, check};
 use crate::access::AccessOptions;
 use crate::existing::NO_RUN;
 use crate::search::find_in_path;
+use crate::shipped::Shipped;
 use crate::template::own_value;
 use crate::{Configuration, Explored, OptionLists, Unused};
 
@@ -51,6 +52,11 @@ impl Configuration for System {
 
     fn folder_of_nodes(&self) -> Option<&Path> {
         Some(&self.started().here)
+    }
+
+    fn is_shipped(&self) -> bool {
+        let started = self.started();
+        started.description.role.shipped.is_some() || Shipped::of_path(&started.path).is_some()
     }
 
     /// After the description: templates, scripts, the client program, models and checks, and what `keep` names.

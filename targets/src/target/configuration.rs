@@ -48,6 +48,11 @@ pub trait Configuration: Send + Sync {
         None
     }
 
+    /// Whether the description of its nodes comes with shakedown.
+    fn is_shipped(&self) -> bool {
+        false
+    }
+
     /// The files that a run keeps, relative to that folder: the description first.
     fn kept_files(&self) -> Vec<PathBuf> {
         Vec::new()

@@ -38,6 +38,11 @@ pub(in crate::plan) fn is_code(file: &Path) -> bool {
         || is_executable(file)
 }
 
+/// Whether a path is a program, a library or a folder of installed packages, and neither a script nor data.
+pub(in crate::plan) fn is_compiled(path: &Path) -> bool {
+    path.is_dir() || is_code(path) && script(path).is_none()
+}
+
 /// The text of a file, if it is a script.
 pub(super) fn script(file: &Path) -> Option<String> {
     file.metadata().ok().filter(|about| about.len() <= TEXT_BYTES)?;
@@ -103,6 +108,16 @@ pub(super) fn below(folder: &Path, other_build: &Path, is_whole: bool) -> Vec<Pa
     let of_entry =
         |path: PathBuf| if path.is_dir() { library(&path).filter(|_| !is_whole) } else { Some(path) };
     walk(folder, other_build, is_whole, usize::MAX).into_iter().filter_map(of_entry).collect()
+}
+
+/// The files near the top of a checkout, of any kind, by their paths in it.
+pub(super) fn upper_files(roots: &Roots) -> Vec<PathBuf> {
+    let is_source = |path: &Path| path.is_file() || belongs(path, &roots.other) && library(path).is_none();
+    let tree = WalkDir::new(&roots.own).min_depth(1).max_depth(SOURCE_DEPTH).into_iter();
+
+    let entries = tree.filter_entry(|entry| is_source(entry.path())).flatten();
+    let files = entries.filter(|entry| entry.path().is_file() && entry.file_name() != ".git");
+    files.filter_map(|file| Some(file.path().strip_prefix(&roots.own).ok()?.to_owned())).collect()
 }
 
 /// The files and folders of a checkout that an installation may have copied.

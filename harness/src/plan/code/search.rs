@@ -15,7 +15,8 @@ use crate::plan::binary::interpreter;
 use crate::plan::build_digest::TOOLS;
 
 /// The variables whose folders are searched for code, and not loaded as a whole.
-const SEARCH_VARIABLES: [&str; 4] = ["LD_LIBRARY_PATH", "NODE_PATH", "PATH", "PYTHONPATH"];
+pub(in crate::plan) const SEARCH_VARIABLES: [&str; 4] =
+    ["LD_LIBRARY_PATH", "NODE_PATH", "PATH", "PYTHONPATH"];
 const SHELLS: [&str; 3] = ["bash", "dash", "sh"];
 /// The libraries in these folders belong to the distribution, and not to a build.
 const SYSTEM_LIBRARIES: [&str; 4] = ["/lib", "/lib64", "/usr/lib", "/usr/lib64"];

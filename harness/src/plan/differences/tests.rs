@@ -9,9 +9,10 @@ use tempfile::TempDir;
 
 use crate::files;
 use crate::plan::arguments::tests::{description, plan_of};
+use crate::plan::code::BUILT_MARK;
 use crate::plan::upgrade::TwoBuilds;
 
-const OLD: &str = "shakedown-out/baseline/v1";
+const OLD: &str = "shakedown-out/v1";
 const SITE: &str = ".venv/lib/python3.11/site-packages";
 
 /// Two checkouts, the old one inside the new one, and a folder `shared` beside them.
@@ -331,5 +332,144 @@ fn installed_copy_is_found_behind_a_launch_script_and_under_another_name() {
             Some(both.shared.join(copy).display().to_string()),
             "{line}"
         );
+    }
+}
+
+const API: &str = "role.api = { command = ['python3', 'api.py'], port = 1 }";
+const INIT: &str = "role.db = { command = ['sleep', '9'], init = ['python3', 'init.py', '{here}'] }";
+const SET_UP_FILES: [(&str, &str); 7] = [
+    ("api.py", "import shop, views"),
+    ("views.py", "# views"),
+    ("shop.py", "# shop"),
+    ("init.py", "import shop; load('schema.sql')"),
+    ("schema.sql", "-- schema"),
+    ("migrate.py", "import shop; apply('migrations')"),
+    ("migrations/1.sql", "-- first"),
+];
+
+fn changed_set_ups(keys: &str, changed: &[&str]) -> Vec<String> {
+    let both = Checkouts::with(keys, &SET_UP_FILES);
+    changed.iter().for_each(|file| both.change(file));
+
+    let builds = both.builds("kv.toml");
+    assert_eq!(builds.upgraded.is_empty(), builds.differences.obstacle().is_some(), "{keys} {changed:?}");
+    builds.differences.changed_set_ups.into_iter().collect()
+}
+
+#[test]
+fn changed_set_up_without_a_job_prevents_the_upgrade() {
+    let first_start =
+        "role.db = { command = ['sleep', '9'], first_start = ['--init-file={here}/schema.sql'] }";
+    let beside_from = "role.db = { from = 'raft', init = ['cat', 'schema.sql'] }";
+    for (db, file) in [
+        (INIT, "init.py"),
+        (INIT, "schema.sql"),
+        (INIT, "shop.py"),
+        (first_start, "schema.sql"),
+        (beside_from, "schema.sql"),
+    ] {
+        let keys = format!("{API}\n{db}");
+        assert_eq!(changed_set_ups(&keys, &[file]), ["db"], "{db} {file}");
+        assert_eq!(changed_set_ups(&keys, &["views.py"]), [""; 0], "{db}");
+    }
+}
+
+#[test]
+fn new_or_other_init_is_a_change_but_a_removed_one_is_not() {
+    let without = "role.db = { command = ['sleep', '9'] }";
+    let other = INIT.replace("'{here}'", "'--drop'");
+    for (old, new, expected) in [(without, INIT, true), (INIT, &other, true), (INIT, without, false)] {
+        let both = Checkouts::with(&format!("{API}\n{old}"), &SET_UP_FILES);
+        description(&both.new, &format!("{API}\n{new}"));
+        both.change("views.py");
+
+        let advice = "the `init` or another set-up script of `db` has changed, and an upgrade does not run it, so let a role \
+                      with `once = true` make that change to the old data";
+        assert_eq!(both.differences().obstacle().as_deref(), expected.then_some(advice), "{new}");
+    }
+}
+
+#[test]
+fn job_stands_in_for_a_set_up_unless_only_that_has_a_change_of_its_own() {
+    let keys =
+        format!("{API}\n{INIT}\nrole.migrate = {{ command = ['python3', 'migrate.py'], once = true }}");
+    for (changed, expected) in [
+        (&["shop.py"][..], 0),
+        (&["schema.sql", "migrations/2.sql"], 0),
+        (&["schema.sql"], 1),
+        (&["init.py", "shop.py"], 1),
+    ] {
+        assert_eq!(changed_set_ups(&keys, changed).len(), expected, "{changed:?}");
+    }
+
+    let both = Checkouts::with(&format!("{API}\n{INIT}"), &SET_UP_FILES);
+    description(&both.new, &keys);
+    both.change("init.py");
+    assert_eq!(both.differences().obstacle(), None);
+}
+
+/// Two checkouts that load `storage` from one place. It needs `yaml`, which pip knows as `PyYAML`.
+fn with_shared_packages(files: &[(&str, &str)]) -> Checkouts {
+    let keys = "command = ['python3', 'kv.py']\nenv.PYTHONPATH = '{shared}'\nport = 1";
+    let both = Checkouts::with(keys, &[files, &[("kv.py", "import storage")]].concat());
+    both.change("kv.py");
+
+    let installed = [
+        ("storage/__init__.py", "import os, yaml"),
+        ("yaml.py", ""),
+        ("PyYAML-6.dist-info/RECORD", "yaml.py,,"),
+        ("lint.py", ""),
+    ];
+    installed.iter().for_each(|(name, text)| files::write(&both.shared.join(name), text).unwrap());
+    both
+}
+
+fn replaced_packages(both: &Checkouts) -> String {
+    let differences = both.differences();
+    assert_eq!(differences.obstacle().is_none(), differences.replaced_packages.is_empty());
+    Vec::from_iter(differences.replaced_packages.into_values().flatten()).join(" ")
+}
+
+#[test]
+fn shared_package_of_which_the_checkouts_require_other_versions_leaves_the_upgrade_undecided() {
+    for (file, old, new, expected) in [
+        ("requirements.txt", "storage==1", "storage==2", "storage"),
+        ("requirements/base.txt", "storage\npyyaml<6", "storage", "yaml"),
+        ("requirements.txt", "./wheels/a.whl", "./wheels/b.whl", "storage"),
+        ("pyproject.toml", "dependencies = ['Storage>=1']", "dependencies = ['Storage>=2']", "storage"),
+        ("requirements.txt", "storage==1\nlint==1", "# storage\nlint==2\nstorage==1  # pinned", ""),
+        (
+            "pyproject.toml",
+            "version = '1'\ndependencies = ['storage']",
+            "version = '2'\ndependencies = ['storage']",
+            "",
+        ),
+    ] {
+        let both = with_shared_packages(&[(file, old)]);
+        files::write(&both.new.join(file), new).unwrap();
+        assert_eq!(replaced_packages(&both), expected, "{new}");
+    }
+}
+
+#[test]
+fn shared_package_that_is_written_after_the_old_build_leaves_the_upgrade_undecided() {
+    for (changed, written, expected) in [
+        ("Makefile", "storage/__init__.py", "storage"),
+        ("requirements.txt", "yaml.py", "yaml"),
+        ("requirements.txt", "lint.py", ""),
+        ("requirements.txt", "storage/__pycache__/__init__.pyc", ""),
+        // The build has only copied the same files again.
+        ("README.md", "storage/__init__.py", ""),
+    ] {
+        let both = with_shared_packages(&[(changed, "storage==1")]);
+        files::write(&both.new.join(changed), "storage==2").unwrap();
+
+        let mark = both.new.join(OLD).join(BUILT_MARK);
+        files::write(&mark, "").unwrap();
+        let written = both.shared.join(written);
+        while files::modified(&written) <= files::modified(&mark) {
+            files::write(&written, "# new").unwrap();
+        }
+        assert_eq!(replaced_packages(&both), expected, "{changed} {}", written.display());
     }
 }
