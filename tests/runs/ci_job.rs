@@ -38,10 +38,12 @@ fn job(dir: &Folder, file: &str, campaign: &str, day: u32, code: i32) -> String 
     let later = ["build", campaign.split(' ').next().unwrap(), "report"];
     assert!(later.iter().all(|step| named.contains(step)), "{named:?}");
 
+    let cache = Folder::new();
     let variables = match file {
         GITHUB => format!("export GITHUB_ACTIONS=true GITHUB_STEP_SUMMARY=summary GITHUB_SHA=c{day}"),
         _ => format!("unset GITHUB_ACTIONS GITHUB_STEP_SUMMARY; export GITLAB_CI=true CI_COMMIT_SHA=c{day}"),
     };
+    let variables = format!("{variables} XDG_CACHE_HOME={}", cache.path().display());
     let campaign = format!("{campaign} --date 2027-01-0{day} --time-limit 2s --jobs 3");
 
     // `allow` would change the machine.
@@ -219,7 +221,7 @@ mod long {
     fn tag_that_cannot_read_the_files_of_the_last_one_is_a_regression() {
         let dir = repository("github");
         dir.write("kv.toml", &upgrade::description("kv.py"));
-        dir.write("ci/shakedown.sh", &dir.read("ci/shakedown.sh").replace("--explore --budget 20m", ""));
+        dir.write("ci/shakedown.sh", &dir.read("ci/shakedown.sh").replace("release --explore", "release"));
 
         let commit = "git add source.py && git -c user.name=a -c user.email=a@example.org commit -qm m";
         dir.write("source.py", &upgrade::build(1, ""));

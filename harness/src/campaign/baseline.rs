@@ -8,6 +8,7 @@ use anyhow::{Context, ensure};
 use campaign::{Baseline, MOST_PAIRS, PlannedRun, Purpose};
 use nemesis::Kind;
 
+use super::blocks::Campaign;
 use super::cells::{Cells, PlannedCell};
 use super::plan::{Inputs, number, planned};
 use crate::exit::usage;
@@ -62,6 +63,27 @@ impl Cells {
             self.add_compared(Purpose::Upgrade, base, upgrade)?;
         }
         Ok(())
+    }
+
+    /// With a baseline, `-- --faults upgrade` leaves each target only its upgrade without other faults. `None` for any other campaign.
+    pub(super) fn of_upgrades_alone(campaign: &Campaign) -> anyhow::Result<Option<Self>> {
+        let typed = &campaign.typed;
+        let is_asked = typed.nemesis.last().is_some_and(|fault| fault == Kind::Upgrade.name());
+        if !is_asked || typed.options.baseline.is_none() {
+            return Ok(None);
+        }
+
+        let typed = Arguments { nemesis: Vec::new(), ..typed.clone() };
+        let all = Self::of(&Campaign { typed, ..campaign.clone() })?;
+
+        let mut cells = Self { builds: all.builds, baselines: all.baselines, ..Self::default() };
+        for (purpose, cell) in all.compared {
+            let is_first = cells.compared.iter().all(|(_, other)| other.cell.target != cell.cell.target);
+            if purpose == Purpose::Upgrade && is_first {
+                cells.compared.push((purpose, PlannedCell { seeds: 1, ..cell }));
+            }
+        }
+        Ok(Some(cells))
     }
 
     fn add_compared(

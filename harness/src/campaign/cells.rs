@@ -138,6 +138,10 @@ type Names = [String; 4];
 impl Cells {
     /// Tries every combination. A name that is part of no possible one is an error.
     pub fn of(campaign: &Campaign) -> anyhow::Result<Self> {
+        if let Some(cells) = Self::of_upgrades_alone(campaign)? {
+            return Ok(cells);
+        }
+
         let mut cells = Self::default();
         for block in &campaign.cells {
             cells.add(campaign, block)?;
