@@ -1,5 +1,6 @@
 //! What a run knows of its campaign: `campaign` in `run.json`.
 
+use checker::assertions::covers;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +41,22 @@ pub struct CampaignLink {
     /// What was left of the budget of the campaign when the run began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_left_ms: Option<u64>,
+}
+
+impl CampaignLink {
+    /// Whether it tolerates every anomaly of this kind.
+    pub fn tolerates(&self, kind: &str) -> bool {
+        self.known.iter().any(|known| covers(known, kind))
+    }
+
+    pub fn has_entries(&self) -> bool {
+        !self.known.is_empty() || !self.partly_known.is_empty()
+    }
+
+    /// The name of a symptom is certain only after the run, so no anomaly of such a kind ends it early.
+    pub fn has_entry_for(&self, kind: &str) -> bool {
+        self.known.iter().chain(&self.partly_known).any(|known| covers(known, kind))
+    }
 }
 
 impl Started {

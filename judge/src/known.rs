@@ -7,63 +7,31 @@
 use std::collections::HashSet;
 
 use crate::Reason;
+use checker::assertions::covers;
 use checker::{Anomaly, Expect, Verdict};
 
 use crate::campaign_link::CampaignLink;
 
-/// The kinds of anomalies that the user knows of.
-#[derive(Debug, Clone, Default)]
-pub struct KnownKinds(Vec<String>);
+/// Whether `--expect` names the kind, or the campaign tolerates all of it in the cell of the run.
+pub fn is_known(kind: &str, expect: &str, campaign: Option<&CampaignLink>) -> bool {
+    let is_expected =
+        matches!(expect.trim().parse(), Ok(Expect::Violation(Some(expected))) if covers(&expected, kind));
+    is_expected || campaign.is_some_and(|campaign| campaign.tolerates(kind))
+}
 
-impl KnownKinds {
-    /// The kind that `--expect` names, and those that the campaign tolerates in the cell of the run.
-    pub fn of_run(expect: &str, campaign: Option<&CampaignLink>) -> Self {
-        let mut kinds = campaign.map(|campaign| campaign.known.clone()).unwrap_or_default();
-        if let Ok(Expect::Violation(Some(kind))) = expect.trim().parse() {
-            kinds.push(kind);
-        }
-        Self(kinds)
-    }
+/// Sorts the anomalies, which keep their identifiers. The reason then describes the first one.
+pub(crate) fn sort(verdict: &mut Verdict, is_known: &dyn Fn(&str) -> bool) {
+    let Some(former) = verdict.anomalies.first().map(|first| first.explanation.clone()) else { return };
+    let remarks = match Reason::of(verdict) {
+        Some(Reason::Anomaly { remarks, .. }) => remarks.to_owned(),
+        _ => String::new(),
+    };
 
-    /// The kinds for which the campaign has any entry in the cell of the run. The name of a symptom is certain only after the
-    /// run, so no anomaly of these kinds ends it early.
-    pub fn with_entries(campaign: Option<&CampaignLink>) -> Self {
-        Self(
-            campaign
-                .iter()
-                .flat_map(|campaign| campaign.known.iter().chain(&campaign.partly_known))
-                .cloned()
-                .collect(),
-        )
-    }
+    crate::order::put_known_last(&mut verdict.anomalies, is_known);
 
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Whether any of the anomalies has another kind.
-    pub fn lacks_any<'a>(&self, anomalies: impl IntoIterator<Item = &'a Anomaly>) -> bool {
-        anomalies.into_iter().any(|anomaly| !self.contains(&anomaly.kind))
-    }
-
-    pub fn contains(&self, kind: &str) -> bool {
-        self.0.iter().any(|known| checker::assertions::covers(known, kind))
-    }
-
-    /// Sorts the anomalies, which keep their identifiers. The reason then describes the first one.
-    pub fn sort(&self, verdict: &mut Verdict) {
-        let Some(former) = verdict.anomalies.first().map(|first| first.explanation.clone()) else { return };
-        let remarks = match Reason::of(verdict) {
-            Some(Reason::Anomaly { remarks, .. }) => remarks.to_owned(),
-            _ => String::new(),
-        };
-
-        crate::order::put_known_last(&mut verdict.anomalies, &|kind| self.contains(kind));
-
-        let explanation = &verdict.anomalies[0].explanation;
-        if *explanation != former {
-            verdict.reason = Reason::Anomaly { explanation, remarks: &remarks }.to_string();
-        }
+    let explanation = &verdict.anomalies[0].explanation;
+    if *explanation != former {
+        verdict.reason = Reason::Anomaly { explanation, remarks: &remarks }.to_string();
     }
 }
 
@@ -97,14 +65,14 @@ mod tests {
 
     #[test]
     fn each_kind_comes_before_repeats_and_unknown_before_known() {
-        let known = KnownKinds::of_run("violation:old", None);
+        let known = |kind: &str| is_known(kind, "violation:old", None);
         let mut verdict = stored("old old lost lost crash");
 
-        known.sort(&mut verdict);
+        sort(&mut verdict, &known);
         assert_eq!(order(&verdict), "A3 lost, A5 crash, A1 old, A4 lost, A2 old");
         assert_eq!(verdict.reason, "It is lost. A remark.");
 
-        known.sort(&mut verdict);
+        sort(&mut verdict, &known);
         (1..).zip(&mut verdict.anomalies).for_each(|(number, anomaly)| anomaly.id = format!("A{number}"));
         assert_eq!(order(&verdict), "A1 lost, A2 crash, A3 old, A4 lost, A5 old");
     }

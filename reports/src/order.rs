@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use checker::Anomaly;
-use judge::known::{KnownKinds, first_of_each_kind};
+use judge::known::first_of_each_kind;
 
 use crate::text::{clip, grouped, plural};
 
@@ -12,7 +12,7 @@ const MAX_KINDS: usize = 20;
 const KIND_CHARACTERS: usize = 100;
 
 /// How many anomalies each kind has, in their order: `1 crash, 500 stale (known)`.
-pub(crate) fn tally(known: &KnownKinds, anomalies: &[Anomaly]) -> String {
+pub(crate) fn tally(is_known: &dyn Fn(&str) -> bool, anomalies: &[Anomaly]) -> String {
     let mut counts: HashMap<&str, u64> = HashMap::new();
     for anomaly in anomalies {
         *counts.entry(&anomaly.kind).or_default() += 1;
@@ -20,7 +20,7 @@ pub(crate) fn tally(known: &KnownKinds, anomalies: &[Anomaly]) -> String {
 
     let mut parts = Vec::new();
     for Anomaly { kind, .. } in first_of_each_kind(anomalies).take(MAX_KINDS) {
-        let mark = if known.contains(kind) { " (known)" } else { "" };
+        let mark = if is_known(kind) { " (known)" } else { "" };
         let name = clip(kind, KIND_CHARACTERS).replace('\n', " ");
         parts.push(format!("{} {name}{mark}", grouped(counts[kind.as_str()])));
     }
@@ -33,7 +33,7 @@ pub(crate) fn tally(known: &KnownKinds, anomalies: &[Anomaly]) -> String {
 /// The line after the first anomalies, if there are more: `… and 3 more in the report: 1 crash, 2 stale`.
 pub(crate) fn omitted(anomalies: &[Anomaly], shown: usize, place: &str) -> Option<String> {
     let rest = anomalies.get(shown..).filter(|rest| !rest.is_empty())?;
-    Some(format!("… and {} more in {place}: {}", rest.len(), tally(&KnownKinds::default(), rest)))
+    Some(format!("… and {} more in {place}: {}", rest.len(), tally(&|_| false, rest)))
 }
 
 #[cfg(test)]
@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn known_kinds_are_marked() {
-        let known = KnownKinds::of_run("violation:old", None);
+        let known = |kind: &str| kind == "old";
         assert_eq!(tally(&known, &anomalies("lost crash old lost old")), "2 lost, 1 crash, 2 old (known)");
     }
 

@@ -18,7 +18,7 @@ use checker::{Anomaly, RunOutcome, Verdict, durability};
 use history::RunPaths;
 use judge::ReasonParts;
 use judge::failure::Failure;
-use judge::known::{KnownKinds, first_of_each_kind};
+use judge::known::{first_of_each_kind, is_known};
 use judge::origin::Promise;
 use judge::run::stored::open_verdict;
 
@@ -170,7 +170,12 @@ impl<'a> Page<'a> {
         Self { outcome: verdict.outcome.name(), conclusion, why, ..Self::default() }
     }
 
-    fn add_anomalies(&mut self, verdict: &'a Verdict, mut views: Vec<AnomalyView<'a>>, known: &KnownKinds) {
+    fn add_anomalies(
+        &mut self,
+        verdict: &'a Verdict,
+        mut views: Vec<AnomalyView<'a>>,
+        known: &dyn Fn(&str) -> bool,
+    ) {
         if let Some(first) = views.first_mut() {
             self.take_proof(first);
         }
@@ -242,7 +247,7 @@ pub(crate) fn of_run(
     let first = verdict.anomalies.first();
 
     let mut page = Page::new(verdict, Conclusion::of_run(run, &errors), why::of_run(run, &errors));
-    let known = KnownKinds::of_run(&run.info.expect, run.origin.campaign.as_ref());
+    let known = |kind: &str| is_known(kind, &run.info.expect, run.origin.campaign.as_ref());
     page.add_anomalies(verdict, anomaly::of_run(run), &known);
     page.title =
         format!("{}: {} × {}, seed {}", page.outcome, verdict.target, verdict.workload, verdict.seed);
@@ -310,7 +315,7 @@ pub(crate) fn of_history(
     conclusion.rows.extend(place.map(|place| ("faults", place)));
 
     let mut page = Page::new(verdict, conclusion, why);
-    page.add_anomalies(verdict, anomaly::of_history(verdict, proof, &faults), &KnownKinds::default());
+    page.add_anomalies(verdict, anomaly::of_history(verdict, proof, &faults), &|_| false);
     page.title = format!("{}: {}", page.outcome, clip(&info.name, 100));
     page.facts = vec![
         Fact::new("History", &info.name),

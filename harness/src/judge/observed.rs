@@ -12,8 +12,9 @@ use checker::availability::AvailabilityLimits;
 use checker::wrong_bytes::wrong_bytes;
 use checker::{Budget, CheckError, CheckOutcome, Claim, Expect, Finding, RunOutcome, Verdict};
 use history::{Caveat, History, Nanos, Note, Operation, Roles, RunEntry, RunEvent, RunInfo, RunPaths, Topic};
+use judge::campaign_link::CampaignLink;
 use judge::coverage::faults_without_service;
-use judge::known::KnownKinds;
+use judge::known::is_known;
 use judge::requirement::Requirement;
 use judge::timeline::Circumstance;
 use judge::{Assessment, Case, Evidence, Seen};
@@ -109,7 +110,7 @@ pub(crate) struct Judge {
     claim: Option<Claim>,
     /// Whether a check of the user would take missing final operations for a loss.
     needs_final_state: bool,
-    known: KnownKinds,
+    campaign: Option<CampaignLink>,
     /// `None` for the states of a sweep.
     load: Option<WholeRun>,
 }
@@ -153,9 +154,10 @@ impl WholeRun {
         let is_expected =
             self.record.info.expect.parse::<Expect>().is_ok_and(|expect| expect.is_met_by(verdict));
 
-        let known = KnownKinds::with_entries(self.record.origin.campaign.as_ref());
+        let campaign = self.record.origin.campaign.as_ref();
+        let lacks_entry = |kind: &str| campaign.is_none_or(|campaign| !campaign.has_entry_for(kind));
         let has_failed_fast = events.iter().any(|event| matches!(event, RunEvent::FailedFast { .. }))
-            && known.lacks_any(&verdict.anomalies);
+            && verdict.anomalies.iter().any(|anomaly| lacks_entry(&anomaly.kind));
         verdict.outcome == RunOutcome::Violation && (is_expected || has_failed_fast)
     }
 }
@@ -218,7 +220,7 @@ impl Judge {
                 .own_workload
                 .as_ref()
                 .is_some_and(|own| own.relies_on_final_operations()),
-            known: KnownKinds::of_run(&record.info.expect, record.origin.campaign.as_ref()),
+            campaign: record.origin.campaign.clone(),
             load: None,
         })
     }
@@ -253,7 +255,7 @@ impl Judge {
             requirements: self.load.as_ref().map_or(&[], |load| &load.requirements),
             assessment,
             limits: self.limits(),
-            is_known: &|kind| self.known.contains(kind),
+            is_known: &|kind| is_known(kind, &self.info.expect, self.campaign.as_ref()),
         });
 
         // Without a client, the requirement of a command after the last heal takes the place of this check.

@@ -1,7 +1,6 @@
 //! Which violations end a run or a crash test before its planned end.
 
 use checker::Expect;
-use judge::known::KnownKinds;
 
 use super::Plan;
 
@@ -19,6 +18,6 @@ impl Plan {
 
     /// Whether it does so at a violation of this kind.
     pub(crate) fn fails_fast_at(&self, kind: &str) -> bool {
-        self.fails_fast() && !KnownKinds::with_entries(self.labels.campaign.as_ref()).contains(kind)
+        self.fails_fast() && self.labels.campaign.as_ref().is_none_or(|campaign| !campaign.has_entry_for(kind))
     }
 }

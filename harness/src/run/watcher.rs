@@ -7,7 +7,7 @@ use std::num::NonZeroUsize;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use ::judge::known::KnownKinds;
+use ::judge::campaign_link::CampaignLink;
 use ::judge::run_health;
 use anyhow::Context;
 use checker::{Budget, CheckOutcome, Claim, Expect, RunOutcome, Spec, Verdict};
@@ -39,8 +39,8 @@ pub(super) struct SoFar {
     paths: RunPaths,
     /// The only kind of anomaly that counts.
     sought_kind: Option<String>,
-    /// The kinds that do not count, unless one is sought.
-    known: KnownKinds,
+    /// Set if it has known entries. Their kinds do not count, unless one is sought.
+    campaign: Option<CampaignLink>,
     ignores_traces: bool,
     budget: Budget,
 }
@@ -79,7 +79,7 @@ pub(super) fn start(
     let model = plan.workload.model().filter(|_| plan.claim() == Claim::Linearizable.name());
 
     // It does not name the kind of its violation, which may be known.
-    let model = model.filter(|_| watcher.so_far.known.is_empty());
+    let model = model.filter(|_| watcher.so_far.campaign.is_none());
     let is_wanted = Arc::downgrade(&watching);
     let progress = progress.clone();
     let watch = move || {
@@ -105,7 +105,7 @@ impl SoFar {
         Self {
             paths: paths.clone(),
             sought_kind: plan.sought_kind.clone(),
-            known: KnownKinds::with_entries(plan.labels.campaign.as_ref()),
+            campaign: plan.labels.campaign.clone().filter(CampaignLink::has_entries),
             ignores_traces: plan.options.ignore_traces && plan.sought_kind.is_none(),
             budget: Budget { time, ..Budget::default() },
         }
@@ -152,7 +152,9 @@ impl SoFar {
     fn counts(&self, verdict: &Verdict) -> bool {
         let is_violated = verdict.checks.iter().any(|check| check.outcome == CheckOutcome::Violation);
         let is_sought = |kind: &String| Expect::Violation(Some(kind.clone())).is_met_by(verdict);
-        let is_unknown = || self.known.is_empty() || self.known.lacks_any(&verdict.anomalies);
+        let lacks_entry =
+            |campaign: &CampaignLink| verdict.anomalies.iter().any(|one| !campaign.has_entry_for(&one.kind));
+        let is_unknown = || self.campaign.as_ref().is_none_or(lacks_entry);
 
         is_violated && self.sought_kind.as_ref().map_or_else(is_unknown, is_sought)
     }

@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::{record, symptom};
 use crate::campaign_link::CampaignLink;
-use crate::known::KnownKinds;
+use crate::known;
 use crate::run::StoredVerdict;
 use crate::text::first_sentences;
 
@@ -28,7 +28,7 @@ pub(super) fn of_run(mut stored: StoredVerdict, run: &RunPaths) -> StoredVerdict
     if stored.verdict.anomalies.len() > 1
         && let Ok(Expectation { expect, campaign }) = super::read_record(run)
     {
-        KnownKinds::of_run(&expect, campaign.as_ref()).sort(&mut stored.verdict);
+        known::sort(&mut stored.verdict, &|kind| known::is_known(kind, &expect, campaign.as_ref()));
     }
     completed(stored, &super::events(run))
 }
