@@ -6,12 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checker::RunOutcome;
+use checker::assertions::{self, covers};
 use internal::lists::Order;
 use jiff::ToSpan;
 use jiff::civil::Date;
 use judge::build::Change;
 use judge::campaign_link::Started;
-use judge::run_health::NOT_STARTED;
+use judge::run_health::{NOT_RECOVERED, NOT_STARTED};
 use serde::{Deserialize, Serialize};
 
 use super::bug::{Bug, Gone, Pass};
@@ -110,7 +111,7 @@ impl Past {
     }
 
     /// Gives each symptom to a bug. New symptoms are one bug if they resemble each other, or have the same smallest run. Its retests count
-    /// as that run.
+    /// as that run. A crash and a wrong result in one run are two bugs, because accepting one must not accept the other.
     fn assign(&mut self, plan: &PlanHeader, found: &[RunSymptom<'_>]) {
         let has_returned = |bug: &mut Bug| bug.fixed.is_some() && found.iter().any(|one| bug.has(one));
         let returned = Vec::from_iter(self.bugs.extract_if(.., has_returned));
@@ -138,6 +139,7 @@ impl Past {
                 *status == one.status
                     && bug.target == one.cell().target
                     && keeps_id
+                    && !bug.symptoms.iter().any(|own| are_independent(own, &one.symptom))
                     && (is_beside || is_alike())
             };
             if let Some((_, bug)) = new.iter_mut().find(is_same) {
@@ -217,6 +219,14 @@ impl Past {
     }
 }
 
+impl Bug {
+    /// Whether this symptom is a crash that a stored record has joined with an anomaly of the history. It keeps its id, but is
+    /// accepted separately.
+    pub fn has_apart(&self, symptom: &Symptom) -> bool {
+        is_crash(symptom) && self.symptoms.iter().any(is_of_history)
+    }
+}
+
 impl PlanHeader {
     /// The last campaign before this plan in which a cell passed.
     pub(super) fn last_pass(&self, cell: &str) -> Option<Pass> {
@@ -224,6 +234,22 @@ impl PlanHeader {
         let commit = self.past.passed_commits.get(cell);
         Some(Pass { date, commit: commit.cloned().unwrap_or_default() })
     }
+}
+
+/// Whether one symptom is a crash, and the other an anomaly of the history.
+fn are_independent(one: &Symptom, other: &Symptom) -> bool {
+    is_crash(one) && is_of_history(other) || is_crash(other) && is_of_history(one)
+}
+
+fn is_crash(symptom: &Symptom) -> bool {
+    matches!(symptom.kind.as_str(), "crash" | "restart-failed" | NOT_STARTED)
+}
+
+/// Checks of the user name their own kinds, so this lists the others: what a node says, and what its crash does to the cluster.
+fn is_of_history(symptom: &Symptom) -> bool {
+    let is_report = symptom.kind == "forbidden-log" || covers(assertions::FAILED, &symptom.kind);
+    let is_outage = symptom.rank() == Symptom::of_kind(NOT_RECOVERED).rank();
+    !is_crash(symptom) && !is_report && !is_outage
 }
 
 pub(super) fn is_within(then: Date, days: i64, today: Date) -> bool {

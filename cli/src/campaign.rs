@@ -80,8 +80,9 @@ enum Command {
 /// What to run.
 #[derive(Debug, clap::Args)]
 struct PlanOptions {
-    /// A file that describes the campaign, in place of the options for targets, workloads, faults and nodes
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["target", "workload", "nemesis", "nodes"])]
+    /// A file that describes the campaign, in place of the options for targets, workloads, faults and nodes. Beside
+    /// these options, it has the known failures and no combinations
+    #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// The systems under test, separated by commas [default: raft]
     #[arg(long, value_delimiter = ',')]
@@ -408,7 +409,7 @@ fn inputs(what: &PlanOptions, machine: Machine) -> anyhow::Result<Inputs> {
         [&what.target, &what.workload, &what.nemesis].map(|names| separated(names));
     let block = Block { target, workload, faults, nodes: what.nodes.clone(), ..Block::default() };
     let mut campaign = match &what.config {
-        Some(path) => Campaign::read(path)?,
+        Some(path) => Campaign::read_beside(path, block)?,
         None => Campaign { cells: vec![block], ..Campaign::default() },
     };
     campaign.seeds = what.seeds.or(campaign.seeds);

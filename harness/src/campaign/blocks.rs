@@ -1,5 +1,8 @@
 //! `campaign.toml`: blocks of cells, each the product of its targets, workloads, faults and cluster sizes.
 
+#[cfg(test)]
+mod typed_tests;
+
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
@@ -42,7 +45,7 @@ pub struct Campaign {
     /// Known failures, which do not change the exit code.
     #[serde(default, deserialize_with = "known")]
     pub known: Vec<Known>,
-    /// The blocks of combinations to run. A campaign needs at least one block.
+    /// The blocks of combinations to run. A campaign needs at least one block, unless it has `--target`.
     #[serde(default)]
     pub cells: Vec<Block>,
     /// The options of the command line, which replace the `options` of each block.
@@ -153,6 +156,11 @@ fn date<'de, D: Deserializer<'de>>(from: D) -> Result<Date, D::Error> {
 
 impl Campaign {
     pub fn read(path: &Path) -> anyhow::Result<Self> {
+        Self::read_beside(path, Block::default())
+    }
+
+    /// `typed` has the combinations of the command line. They come either from there or from the file.
+    pub fn read_beside(path: &Path, typed: Block) -> anyhow::Result<Self> {
         let wrong = |why: &dyn Display| usage(format!("{}: {why}", path.display()));
         let text = files::read_input(path, internal::files::TEXT_LIMIT_MIB)?;
 
@@ -173,7 +181,17 @@ impl Campaign {
 
         let campaign = campaign.map_err(|error| wrong(&error))?;
         let campaign = Self { file: Some(path.to_owned()), ..campaign };
-        if campaign.cells.is_empty() { Err(wrong(&"it has no [[cells]]")) } else { Ok(campaign) }
+
+        let Block { target, workload, faults, nodes, .. } = &typed;
+        let is_typed = !(target.is_empty() && workload.is_empty() && faults.is_empty() && nodes.is_empty());
+        match (campaign.cells.is_empty(), is_typed) {
+            (false, false) => Ok(campaign),
+            (true, true) => Ok(Self { cells: vec![typed], ..campaign }),
+            (true, false) => Err(wrong(&"it has no [[cells]]; add them, or name the system with --target")),
+            (false, true) => Err(wrong(
+                &"it has [[cells]], so it cannot be used with --target, --workload, --faults or --nodes",
+            )),
+        }
     }
 }
 

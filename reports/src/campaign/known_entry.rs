@@ -15,6 +15,10 @@ use crate::text::is_unprintable;
 /// For how long a copied entry tolerates its failure.
 const TOLERATED_DAYS: i64 = 30;
 
+/// Where the entries go if the campaign has no file.
+pub(crate) const WITHOUT_FILE: &str = "A campaign that was started with `--target` has no file. Paste this into `known.toml`, and \
+    add `--config known.toml` before `--target`.";
+
 /// An entry in both notations of TOML, because one file cannot mix them.
 #[derive(Default)]
 pub(crate) struct KnownEntry {
@@ -27,11 +31,20 @@ pub(crate) struct KnownEntry {
 }
 
 impl KnownEntry {
-    /// `None` unless the finding is a violation that fails the campaign, or a doubt with a symptom.
-    pub(crate) fn of(finding: &Finding<'_>, summary: &Summary) -> Option<Self> {
+    /// One block for each bug. None unless the finding is a violation that fails the campaign, or a doubt with a symptom.
+    pub(crate) fn of(finding: &Finding<'_>, summary: &Summary) -> Vec<Self> {
+        let whole =
+            summary.plan.past.bugs.iter().find(|bug| finding.bug.is_some_and(|part| part.id == bug.id));
+        let (crashes, others) =
+            finding.occurrences.iter().partition(|one| whole.is_some_and(|bug| bug.has_apart(&one.symptom)));
+
+        [others, crashes].into_iter().filter_map(|alike| Self::of_occurrences(alike, summary)).collect()
+    }
+
+    fn of_occurrences(occurrences: Vec<&RunSymptom<'_>>, summary: &Summary) -> Option<Self> {
         let plan = &summary.plan;
         let mut offered = Vec::new();
-        for one in &finding.occurrences {
+        for one in occurrences {
             let has_entry = plan.known_in(one.cell()).any(|known| known.covers(&one.symptom));
             let is_doubt = one.is_doubt() && one.incident.is_some_and(IncidentSummary::has_symptom);
             if (one.status == Status::Failed || is_doubt) && !has_entry {

@@ -8,7 +8,7 @@ use judge::failure::MAX_LOG_LINES;
 
 use super::entries::entries;
 use super::finding::{Finding, Topic, Words, age, repro, title};
-use super::known_entry::KnownEntry;
+use super::known_entry::{KnownEntry, WITHOUT_FILE};
 use super::{accepting, bisect};
 use crate::published::note_on;
 use crate::text::{clip, commit, joined, prefixed, printable};
@@ -84,7 +84,7 @@ fn answer(summary: &Summary) -> String {
     let tables = KnownEntry::of_entries(accepting::of_known(summary)).table;
     if !tables.is_empty() {
         text += &format!(
-            "If the campaign file has no such list, add this at its end:\n\n{}\n\n",
+            "If the campaign file has no such list, add this at its end:\n\n{}\n\n{WITHOUT_FILE}\n\n",
             block(tables.trim_end())
         );
     }

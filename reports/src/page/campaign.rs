@@ -183,7 +183,7 @@ impl Finding<'_> {
         }
     }
 
-    fn known_entry(&self, summary: &Summary) -> Option<KnownEntry> {
+    fn known_entries(&self, summary: &Summary) -> Vec<KnownEntry> {
         KnownEntry::of(self, summary)
     }
 

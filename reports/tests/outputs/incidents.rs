@@ -43,11 +43,11 @@ fn entry(name: Option<&str>) -> Known {
     }
 }
 
-fn passed() -> RunResult {
+pub(crate) fn passed() -> RunResult {
     campaign(1).2.remove(0)
 }
 
-fn failed(symptoms: &[Symptom]) -> RunResult {
+pub(crate) fn failed(symptoms: &[Symptom]) -> RunResult {
     let incident = |symptom: &Symptom| IncidentSummary {
         symptom: symptom.clone(),
         explanation: "It failed.".into(),
@@ -74,7 +74,7 @@ fn with_doubt(result: RunResult, kind: &str) -> RunResult {
 }
 
 /// A night of one cell, with another build than the one before.
-fn night(before: Option<&Summary>, known: &[Known], results: &[RunResult]) -> Summary {
+pub(crate) fn night(before: Option<&Summary>, known: &[Known], results: &[RunResult]) -> Summary {
     let (mut header, planned, _) = campaign(1);
     if let Some(before) = before {
         let date = before.plan.date.tomorrow().unwrap();

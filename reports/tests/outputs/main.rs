@@ -14,6 +14,7 @@ mod record;
 mod render;
 mod retests;
 mod seed_versions;
+mod separate_bugs;
 mod snapshot;
 
 /// The numbers of new, ongoing and fixed bugs.
