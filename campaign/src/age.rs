@@ -20,6 +20,9 @@ use super::share::Share;
 use super::summary::{Row, by_cell, group_by};
 use super::symptom::Symptom;
 
+/// Of one run, on both builds together. Those that the budget has cut off count only towards this limit.
+const MOST_REPEATS: usize = 80;
+
 /// The comparison of one symptom in one cell.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SymptomAge {
@@ -70,11 +73,8 @@ struct Question<'a> {
 impl SymptomAge {
     /// `rows` are the runs of both builds.
     pub(super) fn all<'a>(plan: &PlanHeader, rows: impl IntoIterator<Item = &'a Row>) -> Vec<Self> {
-        let is_compared = |row: &&Row| {
-            plan.baselines.contains_key(&row.planned.cell.target)
-                && row.result.is_some()
-                && !row.has_no_baseline()
-        };
+        let is_compared =
+            |row: &&Row| plan.baselines.contains_key(&row.planned.cell.target) && row.result.is_some();
 
         let mut all = Vec::new();
         for rows in
@@ -315,6 +315,7 @@ impl Question<'_> {
 
         let mut extents = [Vec::new(), Vec::new()];
         let mut in_vain = [0; 2];
+        let is_endless = all.len() >= MOST_REPEATS;
         for (sample, extent) in all {
             let build = usize::from(sample.row.planned.on_baseline);
             in_vain[build] += usize::from(extent.is_none() && !sample.row.is_cut_off());
@@ -322,7 +323,7 @@ impl Question<'_> {
         }
 
         let is_hopeless = (0..2).any(|build| in_vain[build] >= MOST_IN_VAIN.max(extents[build].len()));
-        (Extents(extents), is_hopeless)
+        (Extents(extents), is_hopeless || is_endless)
     }
 
     /// The standing of a failure that is not more frequent or usually larger, as far as its repeats can tell.

@@ -8,6 +8,7 @@ use internal::lists::Order;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use super::detection::Detector;
 use super::outline::may_be;
 use super::past::{REMEMBERED_DAYS, is_within};
 use super::plan::{Earlier, PlanHeader, PlannedRun, RunResult};
@@ -75,6 +76,9 @@ pub struct Bug {
     /// Its smallest run in the last campaign that had it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub run: Option<PlannedRun>,
+    /// What has reported it in that run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub detectors: Vec<Detector>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub first_commit: String,
     /// In how many later campaigns it appeared, or its runs passed.
@@ -268,6 +272,8 @@ impl Bug {
             self.last_pass = plan.last_pass(&self.cell);
         }
         self.run = Some(PlannedRun { earlier: None, ..smallest.row.planned.clone() });
+        self.detectors =
+            Detector::of_symptoms(smallest.row.result.iter().flat_map(|one| &one.detectors), &self.symptoms);
         self.build = Build { seed_version, ..smallest.row.build(plan.commit()).unwrap_or_default() };
 
         let of_runs = found.iter().flat_map(|one| &one.row.result).flat_map(|result| &result.private_values);
@@ -290,6 +296,10 @@ impl Bug {
 
         // The builds that have passed in the meantime had it too.
         self.runs += failed + self.passed + self.passing(runs).len() as u32;
+
+        // This build has its test, whatever the runner shows of that.
+        let unproven = self.own(runs).filter(|row| row.is_green() && self.absence_in(row).is_some());
+        self.runs += unproven.filter(|row| !self.is_shown_by(plan, row)).count() as u32;
 
         self.nights += u32::from(self.nights == 0 || self.last != plan.date);
         self.retests += u32::from(!self.is_new);
@@ -349,6 +359,10 @@ impl Bug {
             _ if self.fixed.is_some() => {
                 (Gone::Fixed, format!("; since then {passed} of other builds passed"))
             }
+            None if let Some(absence) = self.absence_in_all(runs) => {
+                let is_recent = is_within(self.last, REMEMBERED_DAYS, plan.date);
+                (if is_recent { Gone::NotRetested } else { Gone::Dropped }, format!("; {absence}"))
+            }
             None => match self.own(runs).map(|row| row.status).min() {
                 None => (Gone::Dropped, "; this campaign does not have its combination".to_owned()),
                 Some(Status::Failed | Status::Known) => {
@@ -389,7 +403,7 @@ impl Bug {
     }
 
     fn own<'a>(&self, runs: &'a [Row]) -> impl Iterator<Item = &'a Row> {
-        runs.iter().filter(|row| row.planned.cell.name == self.cell || self.is_repeated_by(&row.planned))
+        runs.iter().filter(|row| self.is_tested_by(&row.planned))
     }
 
     /// The runs that show that it does not always appear. Another failure beside it may stay for months.
@@ -414,7 +428,9 @@ impl Bug {
         let kinds = internal::lists::distinct(self.symptoms.iter().map(|symptom| &symptom.kind));
         let mut seen =
             row.result.iter().filter(|_| row.status != Status::Passed).flat_map(RunResult::symptoms);
-        kinds.iter().all(|kind| row.could_show(kind)) && !seen.any(|symptom| self.covers(&symptom))
+        self.absence_in(row).is_none()
+            && kinds.iter().all(|kind| row.could_show(kind))
+            && !seen.any(|symptom| self.covers(&symptom))
     }
 
     /// How many more runs of the build of this campaign have to pass, before it counts as fixed or flaky.

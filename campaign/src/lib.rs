@@ -12,6 +12,7 @@ mod budget;
 mod bug;
 mod crash_time;
 mod decision;
+mod detection;
 mod differences;
 mod exploration;
 mod figure;
@@ -47,6 +48,7 @@ pub use budget::{budget_for_speed, deciding_runs};
 pub use bug::{Bug, Gone, Pass};
 pub use crash_time::CrashTime;
 pub use decision::{Cause, Decision};
+pub use detection::{Absence, Detector, Exercised, Missed, Source};
 pub use differences::{Differences, RoleChange};
 pub use exploration::{
     Approach, Aspect, Dimension, Exploration, FailedSamples, RunCoverage, Step, Tried, steps_of,

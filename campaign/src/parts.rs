@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use internal::lists::Order;
 
 use super::bug::{Bug, Gone};
+use super::detection::Detector;
 use super::past::Past;
 use super::share::Share;
 use super::summary::Row;
@@ -44,7 +45,8 @@ impl Bug {
             let tested = tested_by_kind
                 .entry(symptom.kind.clone())
                 .or_insert_with(|| Vec::from_iter(rows.iter().map(|row| row.could_show(&symptom.kind))));
-            by_runs.entry((runs, tested.clone())).or_default().push(symptom);
+            let missed = Vec::from_iter(rows.iter().map(|row| row.absence_of(&symptom).is_some()));
+            by_runs.entry((runs, tested.clone(), missed)).or_default().push(symptom);
         }
         by_runs.into_values().map(|symptoms| self.with_symptoms(symptoms)).collect()
     }
@@ -87,6 +89,7 @@ impl Bug {
     pub(super) fn with_symptoms(&self, mut symptoms: Vec<Symptom>) -> Self {
         symptoms.order_by_key(Symptom::rank);
         let Symptom { kind, title, .. } = symptoms[0].clone();
-        Self { kind, title, symptoms, ..self.clone() }
+        let detectors = Detector::of_symptoms(&self.detectors, &symptoms);
+        Self { kind, title, symptoms, detectors, ..self.clone() }
     }
 }

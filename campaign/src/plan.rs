@@ -377,6 +377,12 @@ pub struct RunResult {
     /// What a crash test has found only on a strict disk, which the user has not asked for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub on_strict_disk: Vec<Symptom>,
+    /// The tests, assertions and checks that have reported its violations.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub detectors: Vec<super::Detector>,
+    /// The symptoms of the record whose test, assertion or check it has not executed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missed: Vec<super::Missed>,
     /// The number of incidents that the judge excused. The report of the run lists them.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub excused: u32,

@@ -30,7 +30,9 @@ pub(super) enum Source {
 
 impl<'a> Sample<'a> {
     pub(super) fn of(row: &'a Row) -> Self {
-        let Some(result) = &row.result else { return Self { row, failures: Vec::new() } };
+        let Some(result) = row.result.as_ref().filter(|_| !row.has_no_baseline()) else {
+            return Self { row, failures: Vec::new() };
+        };
 
         let mut failures = Vec::new();
         for (symptom, incident) in symptoms_besides_doubts(row) {

@@ -31,7 +31,7 @@ const LIST: &str = "written.json";
 const LIST_SCHEMA: u32 = 1;
 
 /// The files of any run directory. `report` and `prune` may write some of them after the list.
-const RUN_FILES: [&str; 17] = [
+const RUN_FILES: [&str; 18] = [
     "run.json",
     "verdict.json",
     "assertions.jsonl",
@@ -46,6 +46,7 @@ const RUN_FILES: [&str; 17] = [
     "nemesis.jsonl",
     "private.json",
     "report.html",
+    "tests.json",
     "values.json",
     store::LOCK,
     LIST,

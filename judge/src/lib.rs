@@ -22,6 +22,7 @@ mod decision;
 mod entries;
 mod evidence;
 pub mod excuses;
+pub mod executed;
 pub mod failure;
 mod harm;
 pub mod hits;

@@ -28,7 +28,7 @@ pub const PATIENCE: Nanos = Nanos::from_millis(30_000);
 pub(crate) const CRASH: &str = "crash";
 pub(crate) const FORBIDDEN_LOG: &str = "forbidden-log";
 pub(crate) const RECOVERY: &str = "recovery";
-pub(crate) const REPLICAS: &str = "replicas";
+pub const REPLICAS: &str = "replicas";
 pub(crate) const PROTOCOL: &str = "protocol";
 /// The names of these checks.
 pub const NAMES: [&str; 5] = [CRASH, FORBIDDEN_LOG, RECOVERY, REPLICAS, PROTOCOL];

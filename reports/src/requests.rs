@@ -105,7 +105,13 @@ mod tests {
         for (second, letter) in requests.chars().enumerate() {
             let outcome = if letter == '.' { Outcome::Ok } else { Outcome::Fail };
             let ret = Some(seconds(second + 1) - Nanos(1));
-            failed.add(&Operation { f: "write".into(), call: seconds(second), ret, outcome, ..Operation::default() });
+            failed.add(&Operation {
+                f: "write".into(),
+                call: seconds(second),
+                ret,
+                outcome,
+                ..Operation::default()
+            });
         }
         let parts = failed.before_upgrade.iter().chain([&failed.last]);
         Vec::from_iter(parts.map(|part| part["write"].to_string())).join(", then ")

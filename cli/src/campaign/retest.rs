@@ -10,6 +10,7 @@ use ::campaign::{MOST_IN_VAIN, PlanHeader, PlannedRun, Rate, Row, Sought};
 use anyhow::{Context, bail};
 use harness::plan::{Arguments, Plan};
 use harness::{Progress, campaign, exit, perform, print};
+use history::RunPaths;
 use internal::text::count;
 
 /// The chance that a commit with the bug is called good. A search among a thousand commits tests ten.
@@ -128,7 +129,8 @@ impl Retest {
                 }
                 _ => smallest.clone(),
             };
-            let Some((row, report)) = self.attempt(run)? else { return Ok(exit::INTERRUPTED) };
+            let Some((mut row, paths)) = self.attempt(run)? else { return Ok(exit::INTERRUPTED) };
+            let report = paths.report();
             let bug = campaign::Originals::of_results(&row.result).restored(bug);
             if bug.is_shown_by(&self.plan, &row) {
                 // The runs that passed before had the bug too.
@@ -137,6 +139,9 @@ impl Retest {
                 return Ok(BAD);
             }
 
+            row.result
+                .iter_mut()
+                .for_each(|result| result.missed = campaign::missed_symptoms(&paths, &[&bug]));
             if bug.is_passed_by(&row) && row.new_doubts(&self.plan).is_empty() {
                 passed += 1;
                 say(&format!("{passed} of {needed} passed"));
@@ -144,7 +149,11 @@ impl Retest {
             }
 
             in_vain += 1;
-            say(&format!("not counted: a run without the bug did not pass; see {}", report.display()));
+            let why = match bug.absence_in(&row).filter(|_| row.status.is_decided()) {
+                Some(absence) => absence.to_string(),
+                None => "a run without the bug did not pass".to_owned(),
+            };
+            say(&format!("not counted: {why}; see {}", report.display()));
             if in_vain >= MOST_IN_VAIN.max(passed) {
                 say("skip: this build cannot be judged");
                 return Ok(SKIP);
@@ -169,15 +178,15 @@ impl Retest {
         Ok(Plan { is_bisected: true, ..plan })
     }
 
-    /// One run and its report; `None` if the user has interrupted it.
-    fn attempt(&self, run: PlannedRun) -> anyhow::Result<Option<(Row, PathBuf)>> {
+    /// One run and its directory; `None` if the user has interrupted it.
+    fn attempt(&self, run: PlannedRun) -> anyhow::Result<Option<(Row, RunPaths)>> {
         let outcome = perform::perform(self.plan_of(&run)?, &self.store, Progress::silent())?;
         if outcome.interrupted {
             return Ok(None);
         }
 
         let row = campaign::stored_runs(&outcome.paths.dir).pop().context("the run has left no result")?;
-        Ok(Some((Row::new(&self.plan, run, row.result), outcome.paths.report())))
+        Ok(Some((Row::new(&self.plan, run, row.result), outcome.paths)))
     }
 }
 

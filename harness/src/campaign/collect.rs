@@ -20,7 +20,7 @@ use judge::run::stored::read_verdict;
 use judge::run_health;
 use serde_json::Value;
 
-use super::{directory, explore};
+use super::{detection, directory, explore};
 use crate::perform::private_values::PrivateValues;
 use crate::store::{PARTIAL, Record, read_json};
 use crate::{exit, files};
@@ -31,7 +31,12 @@ const OUTPUT_BYTES: usize = 4096;
 const CUT_OFF: &str = "The end of --budget cut this run off.";
 
 /// The result of a run that has ended, if its store has one. `elapsed` is the time that it took, if known.
-pub(crate) fn result(campaign: &Path, planned: &PlannedRun, elapsed: Option<Duration>) -> Option<RunResult> {
+pub(crate) fn result(
+    campaign: &Path,
+    plan: &PlanHeader,
+    planned: &PlannedRun,
+    elapsed: Option<Duration>,
+) -> Option<RunResult> {
     let store = directory::store(planned);
     let is_partial = |run: &PathBuf| files::name(run).ends_with(PARTIAL);
     let judged = files::folders(&campaign.join(&store)).filter(|run| RunPaths::new(run).verdict().exists());
@@ -47,7 +52,10 @@ pub(crate) fn result(campaign: &Path, planned: &PlannedRun, elapsed: Option<Dura
     let is_upgrade = planned.purpose == Some(Purpose::Upgrade);
     let coverage = (planned.step.is_some() || is_upgrade).then(|| coverage(&paths)).flatten();
 
-    Some(RunResult { run: planned.run, directory, coverage, ..result })
+    let bugs = Vec::from_iter(plan.past.parts().filter(|bug| bug.is_tested_by(planned)));
+    let missed = detection::missed(&paths, &bugs);
+
+    Some(RunResult { run: planned.run, directory, coverage, missed, ..result })
 }
 
 /// What a run adds to the coverage of an exploration.
@@ -115,6 +123,8 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
     let on_strict_disk = incidents.on_strict_disk();
     let excused = stored.incidents.iter().filter(|one| one.standing.is_excused()).count() as u32;
 
+    let detectors = detection::detectors(paths, &stored);
+
     let verdict = stored.verdict;
     let record = Record::read(paths).ok()?;
     let missing_faults = record.missing_faults();
@@ -142,6 +152,8 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         doubts,
         ledger: stored.ledger,
         on_strict_disk,
+        detectors,
+        missed: Vec::new(),
         excused,
         missing_faults,
         started_ms: info.started_wall_ms,
@@ -273,6 +285,8 @@ pub fn broken(campaign: &Path, planned: &PlannedRun, elapsed: Duration, how: &st
         doubts: Vec::new(),
         ledger: Ledger::default(),
         on_strict_disk: Vec::new(),
+        detectors: Vec::new(),
+        missed: Vec::new(),
         excused: 0,
         private_values: Vec::new(),
         missing_faults: Vec::new(),

@@ -69,7 +69,7 @@ pub(super) fn results(path: &Path, plan: &CampaignPlan) -> anyhow::Result<Vec<Ru
         let is_readable = files::folders(&store).all(|run| is_quotable(&RunPaths::new(run)));
         let is_complete = is_readable && complete(&store).is_ok();
 
-        let result = is_complete.then(|| collect::result(path, &run, None)).flatten();
+        let result = is_complete.then(|| collect::result(path, header, &run, None)).flatten();
         let result = result
             .or_else(|| files::folders(&store).find_map(|folder| kinds_only(path, header, &run, folder)));
         if let Some(mut result) = result.filter(|result| process::is_decided(header, &run, result)) {

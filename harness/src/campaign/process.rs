@@ -92,7 +92,9 @@ impl Work<'_> {
 
         // A kill may have come between the end of the run and its line, or after the run had seen a failure.
         killed::complete(&self.directory.store(run))?;
-        if let Some(result) = collect::result(campaign, run, None).filter(is_decided) {
+        if let Some(result) =
+            collect::result(campaign, &self.directory.plan.header, run, None).filter(is_decided)
+        {
             return self.store(run, result, false);
         }
 
@@ -115,7 +117,7 @@ impl Work<'_> {
         }
 
         // Unless it had seen a failure, a run that was killed from outside is a failure of the test.
-        let result = collect::result(campaign, run, Some(elapsed));
+        let result = collect::result(campaign, &self.directory.plan.header, run, Some(elapsed));
         let result = result.filter(|result| was_stopped || !was_killed || is_decided(result));
         let result = result.or_else(|| self.unstored_violation(run, status, elapsed));
         if !result.as_ref().is_some_and(is_decided) && self.lacked_space(run, result.is_some()) {

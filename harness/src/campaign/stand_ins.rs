@@ -90,7 +90,7 @@ fn has_any(text: &str) -> bool {
     text.contains(BEGINNING)
 }
 
-fn are_in(record: &impl Serialize) -> bool {
+pub(super) fn are_in(record: &impl Serialize) -> bool {
     serde_json::to_string(record).is_ok_and(|json| has_any(&json))
 }
 
@@ -99,6 +99,13 @@ fn hidden<T: Serialize + DeserializeOwned>(record: &T, private: &PrivateValues) 
         let is_compared = COMPARED.contains(&field.rsplit('/').next().unwrap_or_default());
         private.replace(field, text, &|value| if is_compared { stand_in(value) } else { REMOVED.to_owned() });
     })
+}
+
+/// The name or the kind of a symptom as a published record has it.
+pub(super) fn in_symptom(text: &str, private: &PrivateValues) -> String {
+    let mut text = text.to_owned();
+    private.replace("/symptoms/name", &mut text, &stand_in);
+    text
 }
 
 pub(super) fn hidden_result(result: &RunResult, private: &PrivateValues) -> RunResult {

@@ -8,6 +8,7 @@ mod activity;
 mod cases;
 mod choice;
 mod contact;
+mod executed;
 mod execution;
 mod junit;
 mod launch;
@@ -27,6 +28,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use history::{Caveat, NodeId, Process};
+use judge::executed::Executed;
 use machine::links::Link;
 use machine::starvation;
 use machine::wait::Deadline;
@@ -99,6 +101,7 @@ pub(crate) struct CommandLoad {
     drivers: RwLock<()>,
     first_contact: Mutex<FirstContact>,
     writers: Mutex<Writers>,
+    executed: Mutex<Executed>,
     pub(crate) pacing: Arc<Pacing>,
     is_suspended: watch::Receiver<bool>,
     is_healed: watch::Sender<bool>,
@@ -151,6 +154,7 @@ impl CommandLoad {
             drivers: RwLock::default(),
             first_contact: Mutex::default(),
             writers: Mutex::default(),
+            executed: Mutex::default(),
             pacing: Arc::new(pacing),
             is_suspended,
             is_healed: watch::Sender::new(false),

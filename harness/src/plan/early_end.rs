@@ -18,6 +18,7 @@ impl Plan {
 
     /// Whether it does so at a violation of this kind.
     pub(crate) fn fails_fast_at(&self, kind: &str) -> bool {
-        self.fails_fast() && self.labels.campaign.as_ref().is_none_or(|campaign| !campaign.has_entry_for(kind))
+        self.fails_fast()
+            && self.labels.campaign.as_ref().is_none_or(|campaign| !campaign.has_entry_for(kind))
     }
 }

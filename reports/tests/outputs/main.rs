@@ -4,6 +4,7 @@ mod ages;
 mod baseline;
 mod campaign;
 mod campaigns;
+mod detection;
 mod excuses;
 mod exploration;
 mod first_format;

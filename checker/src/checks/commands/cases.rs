@@ -1,14 +1,17 @@
-//! The failed tests of one execution while they are collected, from JUnit files or from a runner's output.
+//! The tests of one execution while they are collected, from JUnit files or from a runner's output.
 
 use std::collections::HashSet;
 
 use internal::text::shortened;
+use serde::{Deserialize, Serialize};
 
 /// The failed tests of an execution, and the characters of a name. Beyond either, the list is incomplete.
 pub const MOST_TESTS: usize = 1000;
 pub const NAME_CHARS: usize = 4000;
 /// What is kept of a message until its secrets are removed.
 const MESSAGE_CHARS: usize = 1000;
+/// What is kept of the names of passed tests.
+pub const PASSED_BYTES: usize = 8 << 20;
 
 /// A failed test. Its texts can still have secrets.
 #[derive(Debug, Clone, Default)]
@@ -35,6 +38,47 @@ impl Case {
     }
 }
 
+/// The names of passed tests, as far as a runner gives them and [`PASSED_BYTES`] allows. They can still have secrets.
+#[derive(Debug, Default)]
+pub struct Passes {
+    names: Vec<String>,
+    bytes: usize,
+}
+
+impl Passes {
+    /// `name` has the form that the same test has if it fails.
+    pub fn add(&mut self, name: &str) {
+        self.bytes = self.bytes.saturating_add(name.len());
+        if self.bytes <= PASSED_BYTES && !name.is_empty() {
+            self.names.push(shortened(name, NAME_CHARS));
+        }
+    }
+
+    pub fn append(&mut self, other: Self) {
+        other.names.iter().for_each(|name| self.add(name));
+    }
+
+    pub fn names(&self) -> &[String] {
+        &self.names
+    }
+}
+
+/// The numbers in the summaries of an output.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TestCount {
+    /// The tests that have passed or failed, each once.
+    pub ran: u64,
+    /// With those that are expected to fail, and without those that a filter leaves out.
+    pub skipped: u64,
+}
+
+impl TestCount {
+    #[must_use]
+    pub fn and(self, other: Self) -> Self {
+        Self { ran: self.ran.saturating_add(other.ran), skipped: self.skipped.saturating_add(other.skipped) }
+    }
+}
+
 /// What one source says about an execution.
 #[derive(Debug, Default)]
 pub struct Cases {
@@ -49,6 +93,9 @@ pub struct Cases {
     /// The failed tests of summaries before the last one, if nothing shows that they were repeated. A test may have printed them.
     pub earlier: Option<Vec<Case>>,
     pub passed: Option<u64>,
+    pub passes: Passes,
+    /// Known only from an output.
+    pub count: Option<TestCount>,
 }
 
 impl Cases {

@@ -13,7 +13,7 @@ mod python;
 mod rust;
 
 pub use self::go::message_in as go_message_in;
-use super::cases::{Case, Cases, MOST_TESTS};
+use super::cases::{Case, Cases, MOST_TESTS, Passes, TestCount};
 
 /// The failed tests that a reader keeps. Retries and parents take places, too.
 const MOST_ENTRIES: usize = 2 * MOST_TESTS;
@@ -48,6 +48,9 @@ struct Log {
     passed: u64,
     /// Whether a summary does not say how many tests have passed.
     lacks_passed: bool,
+    passes: Passes,
+    /// `None` if the runner does not count its tests.
+    count: Option<TestCount>,
     /// The tests with a failed attempt that no summary counts as a failure.
     retried: Vec<Case>,
     /// Whether there was such an attempt. The runner need not have named its test.
@@ -111,6 +114,11 @@ impl Log {
         if let Some(case) = self.latest().last_mut() {
             case.explain(message);
         }
+    }
+
+    /// Adds the numbers of a summary.
+    fn count(&mut self, ran: u64, skipped: u64) {
+        self.count = Some(self.count.unwrap_or_default().and(TestCount { ran, skipped }));
     }
 
     /// Ends a part whose summary counts its failures.
@@ -229,7 +237,10 @@ impl Runners {
         }
 
         let mut cases = Cases { has_summary: last > 0, passed: (last > 0).then_some(0), ..Cases::default() };
+        cases.count =
+            readers.iter().try_fold(TestCount::default(), |sum, reader| Some(sum.and(reader.log.count?)));
         for Reader { log, last_summary, .. } in readers {
+            cases.passes.append(log.passes);
             cases.is_partial |= log.is_partial;
             cases.has_stopped |= log.is_partial;
             cases.has_failure |= log.has_retry;

@@ -156,7 +156,7 @@ fn in_campaign(facts: Facts, known: Vec<Known>, explores: bool) -> (Status, RunR
     std::fs::create_dir_all(&paths.dir).unwrap();
     crate::judge::write_verdict(&paths, &facts.judged_in(&paths)).unwrap();
 
-    let result = collect::result(campaign.path(), &planned, None).unwrap();
+    let result = collect::result(campaign.path(), &PlanHeader::default(), &planned, None).unwrap();
     let header = PlanHeader { known, ..PlanHeader::default() };
     (Status::of(&header, &planned, Some(&result)), result)
 }

@@ -169,7 +169,7 @@ impl CommandLoad {
         let has_status_0 = exit.code == Some(0);
         let shown = started.output.cases(has_status_0);
         let junit = (started.number, started.junit.take());
-        let mut tests = self.results(job.command, junit, shown, has_status_0).await?.unwrap_or_default();
+        let (mut tests, passed) = self.results(job.command, junit, shown, has_status_0).await?;
         tests.is_complete &= exit.code.is_some_and(|code| code < FIRST_ABORT_STATUS);
 
         let facts = self.facts(job.command, &started, exit, tests.clone(), end.is_err()).await;
@@ -210,6 +210,7 @@ impl CommandLoad {
         let on_baseline = self.on_baseline(job.command);
         let execution = Execution { command, outcome, status, output, tests, advice, on_baseline };
         self.record_end(&execution, Event { time, value, ..event }, slot).await;
+        self.note_tests(&execution.command, passed, &execution.tests, outcome)?;
         Ok(execution)
     }
 

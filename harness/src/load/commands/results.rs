@@ -12,6 +12,7 @@ use workloads::commands::{Source, Step};
 use super::CommandLoad;
 use super::cases::recorded;
 use super::choice::Command;
+use super::executed::Passed;
 use super::junit::{Files, Written};
 use crate::store::redact;
 
@@ -52,14 +53,14 @@ impl CommandLoad {
         Ok(Some(Awaited { files, _running: running, was_alone }))
     }
 
-    /// `number` is that of the execution, and `shown` is what its output says. `None` if there is no trace of a runner.
+    /// `number` is that of the execution, and `shown` is what its output says.
     pub(super) async fn results(
         &self,
         command: &Command,
         (number, awaited): (u64, Option<Awaited>),
         mut shown: Option<Cases>,
         has_status_0: bool,
-    ) -> anyhow::Result<Option<TestResults>> {
+    ) -> anyhow::Result<(TestResults, Passed)> {
         let has_word = |wanted: &[&str]| {
             self.suite_of(command)
                 .launch
@@ -72,24 +73,28 @@ impl CommandLoad {
         }
         let has_earlier_failure = shown.as_ref().is_some_and(|cases| cases.earlier.is_some());
 
+        let mut passed = Passed::default();
+        shown.iter_mut().for_each(|cases| passed.take_from(cases));
+
         let mut unread = None;
         let mut cases = shown;
         if let Some((awaited, path)) = awaited.zip(self.suite_of(command).commands.junit.as_ref()) {
             let was_alone = awaited.was_alone;
-            let written = tokio::task::spawn_blocking(move || awaited.files.read()).await?;
+            let mut written = tokio::task::spawn_blocking(move || awaited.files.read()).await?;
 
             let is_alone = was_alone && self.started.load(Ordering::Relaxed) == number + 1;
             let is_shared = !is_alone && !path.contains("{seed}");
             unread = self.problem(command, &written, is_shared, has_status_0);
             unread = unread.map(|why| format!("cannot read the JUnit results in {path}: {why}"));
 
+            written.cases.iter_mut().for_each(|cases| passed.take_from(cases));
             cases = combined(written.cases, cases);
         }
         if has_earlier_failure {
             unread.get_or_insert_with(|| EARLIER_FAILURE.to_owned());
         }
         if cases.is_none() && unread.is_none() {
-            return Ok(None);
+            return Ok((TestResults::default(), passed));
         }
 
         let secrets = Vec::from_iter(self.secrets.iter().map(String::as_str));
@@ -99,7 +104,7 @@ impl CommandLoad {
         let mut results = recorded(cases.unwrap_or_default(), clean);
         results.is_complete = results.is_complete || !results.has_failure && has_status_0;
         results.is_complete &= unread.is_none() && !has_word(&STOPPING_OPTIONS);
-        Ok(Some(TestResults { unread, ..results }))
+        Ok((TestResults { unread, ..results }, passed))
     }
 
     fn problem(

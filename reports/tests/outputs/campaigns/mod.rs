@@ -109,6 +109,8 @@ fn result(planned: &PlannedRun) -> Option<RunResult> {
         doubts: Vec::new(),
         ledger: Default::default(),
         on_strict_disk: Vec::new(),
+        detectors: Vec::new(),
+        missed: Vec::new(),
         excused: 0,
         private_values: Vec::new(),
         starved_share: None,

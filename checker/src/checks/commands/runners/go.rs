@@ -6,7 +6,7 @@ use internal::text::shortened;
 use serde::Deserialize;
 
 use super::{Case, Counts, Log, MOST_ENTRIES, Runner, before_time};
-use crate::commands::cases::without_parents;
+use crate::commands::cases::{Passes, without_parents};
 
 /// The output does not tell `t.Log` from `t.Fatal`, and a cleanup logs after both. So a message is the last few lines.
 const MESSAGE_LINES: usize = 3;
@@ -58,6 +58,7 @@ struct Package {
     messages: BTreeMap<String, Messages>,
     /// Only `-v` shows it.
     passed: Option<u64>,
+    passes: Passes,
     /// The last test with a result, and whether it is counted as passed.
     previous: (String, bool),
     /// Whether the test binary has printed its own result. After a panic or `os.Exit` it has not.
@@ -108,6 +109,9 @@ impl Package {
             }
             self.current.clear();
         }
+        if result == "PASS" {
+            self.passes.add(test);
+        }
 
         // A parent passes even if all its subtests are skipped. It precedes them as text, and follows them as JSON.
         let (previous, was_counted) = &self.previous;
@@ -128,10 +132,12 @@ impl Package {
 
     fn close(mut self, package: &str, has_failed: bool, log: &mut Log) {
         self.explain_failures();
+        let whole =
+            |test: &str| if package.is_empty() { test.to_owned() } else { format!("{package}.{test}") };
         for case in without_parents(self.failed) {
-            let name = if package.is_empty() { case.name } else { format!("{package}.{}", case.name) };
-            log.fail(Case::new(&name).with_message(&case.message));
+            log.fail(Case::new(&whole(&case.name)).with_message(&case.message));
         }
+        self.passes.names().iter().for_each(|test| log.passes.add(&whole(test)));
 
         log.is_partial |= has_failed && (self.is_partial || !self.has_ended);
         log.close_uncounted(package, has_failed, self.passed);
@@ -227,6 +233,8 @@ impl Gotestsum {
         failed.into_iter().for_each(|case| log.fail(case));
 
         let passed = counts.sum(&["test"]).saturating_sub(failures + counts.sum(&["skipped"]));
+        let repeated = if counts.sum(&["runs"]) > 1 { failures } else { 0 };
+        log.count(passed + failures - repeated, counts.sum(&["skipped"]));
         log.close_uncounted("", has_failure, Some(passed));
         self.is_in_failure = false;
     }

@@ -28,6 +28,7 @@ impl Runner for Surefire {
         if let Some([run, failures, errors, skipped, flakes @ ..]) = totals(text).as_deref() {
             let failed = failures + errors + flakes.first().unwrap_or(&0);
             self.has_attempts = false;
+            log.count(run.saturating_sub(*skipped), *skipped);
             log.close(&self.scope, failed, run.saturating_sub(failed + skipped));
         } else if text.ends_with("<<< FAILURE!") || text.ends_with("<<< ERROR!") {
             if let Some((name, _)) =

@@ -51,6 +51,7 @@ impl Runner for Jest {
         } else if let Some(counts) = line.strip_prefix("Tests: ").and_then(|rest| Counts::of(rest, ", ")) {
             if counts.0.last().is_some_and(|(_, word)| *word == "total") {
                 let failed = counts.sum(&["failed"]).max(self.has_failed_file.into());
+                log.count(counts.sum(&["failed", "passed"]), counts.sum(&["skipped", "todo"]));
                 log.close("", failed, counts.sum(&["passed"]));
                 *self = Self::default();
             }
@@ -111,6 +112,7 @@ impl Runner for Vitest {
         } else if let Some((counts, is_all)) = text.strip_prefix("Tests  ").and_then(vitest_counts) {
             log.is_partial |= !is_all;
             let failed = counts.sum(&["failed"]).max(has_failed_file.unwrap_or(false).into());
+            log.count(counts.sum(&["failed", "passed"]), counts.sum(&["skipped", "todo"]));
             log.close("", failed, counts.sum(&["passed"]));
         } else if text.starts_with("No test files found, exiting with code") {
             log.close("", 0, 0);
@@ -149,11 +151,16 @@ impl Runner for Mocha {
         let Some((first, rest)) = text.split_once(' ').filter(|_| indent(line) == 2) else { return };
         match (first.parse::<u32>().map(u64::from), rest) {
             (Ok(passed), _) if rest.starts_with("passing (") && rest.ends_with(')') => {
+                log.count(passed, 0);
                 log.close("", 0, passed);
                 self.is_in_summary = true;
             }
-            (Ok(_), "pending") => self.is_in_summary = was_in_summary,
+            (Ok(pending), "pending") if was_in_summary => {
+                log.count(0, pending);
+                self.is_in_summary = true;
+            }
             (Ok(failed), "failing") if was_in_summary => {
+                log.count(failed, 0);
                 log.close("", failed, 0);
                 self.unlisted = 1..failed + 1;
             }

@@ -61,6 +61,8 @@ impl Tap {
         if self.is_listed {
             self.has_failure |= indent == 0;
             log.fail(Case::new(&self.suites.name_of(&unescaped(name))));
+        } else if !is_ignored && self.indent <= indent {
+            log.passes.add(&self.suites.name_of(&unescaped(name)));
         }
 
         // A parent follows its subtests, and passes even if they are all skipped.
@@ -151,8 +153,10 @@ impl Spec {
         match key {
             "pass" => self.passed = number,
             "fail" => self.failed = number,
+            "skipped" | "todo" => log.count(0, number),
             "cancelled" => {
                 let failed = self.failed + number;
+                log.count(self.passed + failed, 0);
                 log.is_partial |= std::mem::take(&mut self.seen) < failed;
                 log.close_uncounted("", failed > 0, Some(self.passed));
             }
@@ -192,6 +196,15 @@ impl Runner for Spec {
                     log.fail(case);
                 } else if self.parents.len() < MOST_ENTRIES {
                     self.parents.push(case);
+                }
+            }
+            ("✔", Some(test)) => {
+                // A suite passes even if all its tests are skipped.
+                let is_parent = self.suites.leave(indent(line));
+                let name = self.suites.name_of(test);
+                let last = log.passes.names().last();
+                if !is_parent || last.is_some_and(|last| last.starts_with(&name)) {
+                    log.passes.add(&name);
                 }
             }
             ("▶", None) => {

@@ -82,6 +82,9 @@ impl Pytest {
     fn close(&mut self, counts: &Counts<'_>, log: &mut Log) {
         self.retries.close(counts.sum(&["rerun", "retried"]), log);
         self.end_list(log);
+
+        // A test whose teardown fails is counted as an error too.
+        log.count(counts.sum(&["failed", "passed", "xpassed"]), counts.sum(&["skipped", "xfailed"]));
         log.close("", counts.sum(&["failed", "error"]), counts.sum(&["passed", "xpassed"]));
     }
 
@@ -115,6 +118,16 @@ fn pytest_summary(line: &str) -> Option<Counts<'_>> {
     }
 }
 
+/// The test in `ID PASSED [ 50%]` of `-v`, or in `PASSED ID` of `-rA` and of xdist.
+fn passed_id(line: &str) -> Option<&str> {
+    let listed = || line.strip_prefix("PASSED ").or_else(|| Some(line.split_once("%] PASSED ")?.1));
+    let id = listed().or_else(|| Some(line.rsplit_once(" PASSED")?.0))?;
+
+    // Under `-vv`, the file of an inherited test follows.
+    let id = id.rsplit_once(" <- ").filter(|(_, file)| file.ends_with(".py")).map_or(id, |(id, _)| id);
+    id.contains("::").then_some(id)
+}
+
 impl Runner for Pytest {
     fn read(&mut self, line: &str, log: &mut Log) {
         let is_id = |rest: &&str| {
@@ -131,6 +144,8 @@ impl Runner for Pytest {
         {
             self.has_begun = true;
             self.list(rest, log);
+        } else if let Some(id) = passed_id(line).filter(|_| !self.is_in_failures) {
+            log.passes.add(id);
         } else if line.starts_with("!!!") && line.ends_with("!!!") {
             // `-x`, an interrupt, or an error during the collection.
             log.is_partial |= line.contains(char::is_alphabetic);
@@ -166,9 +181,30 @@ pub(super) struct Unittest {
     is_in_traceback: bool,
     /// A skipped class or subtest counts as skipped but not as run, so the numbers alone can hide a success.
     has_shown_success: bool,
+    /// The test that `-v` has announced. Its docstring or its own output can precede its result.
+    announced: Option<Case>,
 }
 
 impl Unittest {
+    fn read_progress(&mut self, line: &str, log: &mut Log) {
+        let start = line.split(" ...").next().unwrap_or_default();
+        let is_test = start.split_once(" (").is_some_and(|(method, path)| {
+            !method.is_empty() && !method.contains(' ') && !path.contains(' ') && path.ends_with(')')
+        });
+        if is_test {
+            self.announced = Some(Case::new(start));
+        }
+
+        let result = line.rsplit("... ").next().unwrap_or_default();
+        let is_other =
+            ["skipped ", "FAIL", "ERROR", "expected failure"].iter().any(|one| result.starts_with(one));
+        if let Some(case) = self.announced.take_if(|_| result == "ok" || is_other && result != line)
+            && result == "ok"
+        {
+            log.passes.add(&case.name);
+        }
+    }
+
     fn close(&mut self, ran: u64, line: &str, log: &mut Log) {
         let (result, details) = line.split_once(" (").unwrap_or((line, ""));
         if !matches!(result, "OK" | "FAILED" | "NO TESTS RAN") {
@@ -180,7 +216,9 @@ impl Unittest {
             items.find_map(|item| item.strip_prefix(key)?.parse::<u32>().ok()).map_or(0, u64::from)
         };
         let failed = number("failures=") + number("errors=") + number("unexpected successes=");
-        let passed = ran.saturating_sub(failed + number("skipped=") + number("expected failures="));
+        let skipped = number("skipped=") + number("expected failures=");
+        let passed = ran.saturating_sub(failed + skipped);
+        log.count(ran.saturating_sub(skipped), skipped);
         log.close("", failed, passed.max(std::mem::take(&mut self.has_shown_success).into()));
     }
 }
@@ -190,6 +228,7 @@ impl Runner for Unittest {
         if let Some(ran) = self.ran.take() {
             self.close(ran, line, log);
         }
+        self.read_progress(line, log);
 
         let heading =
             ["FAIL: ", "ERROR: ", "UNEXPECTED SUCCESS: "].iter().find_map(|start| line.strip_prefix(start));

@@ -81,6 +81,16 @@ fn binary(line: &str) -> Option<&str> {
     of_tests().or_else(|| text.strip_prefix("Doc-tests "))
 }
 
+/// The test in `test NAME ... RESULT`.
+fn test_with<'a>(result: &str, line: &'a str) -> Option<&'a str> {
+    let test = line.strip_prefix("test ")?.strip_suffix(result)?;
+    Some(
+        test.trim_end_matches(" - should panic")
+            .trim_end_matches(" - compile fail")
+            .trim_end_matches(" - compile"),
+    )
+}
+
 impl Runner for Cargo {
     fn read(&mut self, line: &str, log: &mut Log) {
         let listed = line.strip_prefix("    ").filter(|_| self.is_in_list);
@@ -97,6 +107,7 @@ impl Runner for Cargo {
             // A summary without tests, as of most documentation, repeats nothing.
             let failed = counts.sum(&["failed"]);
             let passed = counts.sum(&["passed", "measured"]);
+            log.count(failed + passed, counts.sum(&["ignored"]));
             log.close(if failed + passed == 0 { "-" } else { &self.scope }, failed, passed);
         } else if let Some(name) = binary(line) {
             self.end_binary(log);
@@ -104,14 +115,10 @@ impl Runner for Cargo {
             self.binary = if line.contains("Doc-tests ") { format!("{name} (doc)") } else { name.to_owned() };
         } else if line.starts_with("running ") && (line.ends_with(" tests") || line.ends_with(" test")) {
             log.is_partial |= std::mem::replace(&mut self.is_running, true);
-        } else if let Some(test) =
-            line.strip_prefix("test ").and_then(|rest| rest.strip_suffix(" ... FAILED"))
-        {
-            self.fail(
-                test.trim_end_matches(" - should panic")
-                    .trim_end_matches(" - compile fail")
-                    .trim_end_matches(" - compile"),
-            );
+        } else if let Some(test) = test_with(" ... FAILED", line) {
+            self.fail(test);
+        } else if let Some(test) = test_with(" ... ok", line) {
+            log.passes.add(format!("{} {test}", self.binary).trim_start());
         } else if let Some(test) =
             line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" stdout ----"))
         {
@@ -155,15 +162,22 @@ impl Runner for Nextest {
 
             let failed = counts.sum(&["failed", "timed out", "exec failed"]) + flaky;
             log.is_partial |= run.contains('/');
+
+            // Its skipped tests include those that a filter leaves out.
+            log.count(failed - flaky + counts.sum(&["passed"]), 0);
             log.close("", failed, counts.sum(&["passed"]));
             self.is_in_list = failed > 0;
             return;
         }
 
+        let name =
+            rest.strip_prefix('(').and_then(|rest| rest.split_once(") ")).map_or(rest, |(_, name)| name);
+        if matches!(status, "PASS" | "LEAK") {
+            log.passes.add(name);
+        }
+
         let is_harmless = status.split(' ').any(|word| matches!(word, "PASS" | "SKIP" | "SLOW"));
         if self.is_in_list && !is_harmless && status != "LEAK" && !status.contains(char::is_lowercase) {
-            let name =
-                rest.strip_prefix('(').and_then(|rest| rest.split_once(") ")).map_or(rest, |(_, name)| name);
             let test = name.split_once(' ').map_or(name, |(_, test)| test.trim_start());
             log.amend(Case::new(name).with_message(self.panics.of(test)));
         }

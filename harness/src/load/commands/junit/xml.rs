@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use checker::commands::cases::{Case, Cases, MOST_TESTS, without_parents};
+use checker::commands::cases::{Case, Cases, MOST_TESTS, Passes, without_parents};
 use checker::commands::runners::go_message_in;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
@@ -54,6 +54,7 @@ struct File {
     names: HashSet<String>,
     repeated: Vec<Case>,
     passed: u64,
+    passes: Passes,
     is_partial: bool,
     /// The elements so far that a suite can count as failures.
     seen: u64,
@@ -80,6 +81,7 @@ pub(super) fn read(bytes: &[u8], cases: &mut Option<Cases>) -> Result<(), Error>
     cases.has_failure |= file.lacks_failure || !file.failed.is_empty();
     cases.is_partial |= file.lacks_failure || file.is_partial || result.is_err();
     cases.passed = Some(cases.passed.unwrap_or(0) + file.passed);
+    cases.passes.append(file.passes);
 
     cases.failed.append(&mut file.failed);
     cases.is_partial |= cases.failed.len() > 2 * MOST_TESTS;
@@ -253,6 +255,7 @@ impl File {
             }
         } else if !test.is_skipped {
             self.passed += 1;
+            self.passes.add(&test.case.name);
             if is_repeated && self.repeated.len() < 2 * MOST_TESTS {
                 self.repeated.push(test.case);
             }
