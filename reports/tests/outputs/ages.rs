@@ -105,14 +105,15 @@ fn regressions_are_not_denied_while_a_new_failure_has_an_unknown_age() {
 
 #[test]
 fn bug_with_several_symptoms_is_listed_once() {
-    let ends = [[Passed; 2], [Passed; 2], [LostAndCrash, Passed], [Passed; 2]];
+    let ends = [[Passed; 2], [Passed; 2], [Lost, Passed], [Passed; 2]];
+    let logs = [[false; 2], [false; 2], [true, false], [false; 2]];
     expect![[r#"
         failed
-        regressions: lost write (bug d5af91cb): 5 of 5 here, 0 of 5 on the baseline; crash (bug e9c30ba8): 5 of 5 here, 0 of 5 on the baseline: The report of the run has the evidence
+        regressions: lost write (bug 7da86a30, also as forbidden log: ERROR the cache is cold): 5 of 5 here, 0 of 5 on the baseline
         old bugs: none
         upgrade: from old/kv, passed in 2 of 2 runs
     "#]]
-    .assert_eq(&lines(&release(&[]).night_of(None, ends, NOWHERE)));
+    .assert_eq(&lines(&release(&[]).night_of(None, ends, logs)));
 }
 
 #[test]
