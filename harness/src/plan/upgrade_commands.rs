@@ -70,7 +70,7 @@ pub(crate) fn is_same_command(both: [(&Commands, Vec<String>); 2]) -> bool {
         };
         Code::of(&entry, roots[age].clone())
     });
-    portable[0] == portable[1] && !Code::compare(&code).iter().any(|own| own.differs)
+    portable[0] == portable[1] && Code::compare(&code).iter().all(|own| own.differing.is_empty())
 }
 
 #[cfg(test)]
