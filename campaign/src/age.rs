@@ -279,8 +279,15 @@ impl Question<'_> {
         };
 
         let usual_here = self.usual(here).filter(|usual| is_larger(*usual)).unwrap_or(largest);
-        let compared = usual_on_baseline.filter(|_| is_larger(usual_here) && standing != Standing::Old);
-        let extents = compared.map(|usual| [usual_here, usual]);
+        let extents = match standing {
+            Standing::Undecided if progress == Progress::Ended && tolerance.is_some() => {
+                Some([largest, self.largest_on_baseline().unwrap_or_default()])
+            }
+            Standing::Regression | Standing::Undecided if is_larger(usual_here) => {
+                usual_on_baseline.map(|usual| [usual_here, usual])
+            }
+            _ => None,
+        };
 
         let run = &row.planned;
         SymptomAge {

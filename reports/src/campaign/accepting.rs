@@ -67,7 +67,11 @@ pub(super) fn of_known(summary: &Summary) -> Vec<Known> {
         let row = summary.runs.iter().find(|row| row.planned.run == age.run);
         all.extend(row.map(|row| accepting(summary, &age.symptom, &row.planned.cell, &age.cell)));
     }
-    all.dedup();
+
+    let mut listed = BTreeSet::new();
+    all.retain(|known| {
+        listed.insert((known.cell.clone(), known.kind.clone(), known.title.clone(), known.name.clone()))
+    });
     all.truncate(MAX_ADVISED);
     all
 }

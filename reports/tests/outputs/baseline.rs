@@ -259,14 +259,14 @@ fn every_report_begins_with_the_answer_and_has_the_repeats() {
     assert!(files.html.contains("do not release: 1 regression (1 run, without --explore)</span></h1>"));
     for text in [&files.markdown, &files.html, &files.junit, &files.bugs[0].1] {
         assert!(
-            text.contains("a regression at the 5 % level: 5 of 5 here, 0 of 5 on the baseline"),
+            text.contains("a regression at the 1 % level: 5 of 5 here, 0 of 5 on the baseline"),
             "{text}"
         );
     }
 }
 
 #[test]
-fn upgrade_that_the_baseline_fails_alone_decides_nothing() {
+fn failure_of_an_upgrade_that_only_the_baseline_has_blocks_nothing() {
     let (header, planned) = EQUAL.plan();
     let (.., passed) = campaign(1);
     let upgrade = header.runs - 1;
@@ -281,7 +281,7 @@ fn upgrade_that_the_baseline_fails_alone_decides_nothing() {
         summarize(&header, &planned, (1..=header.runs).chain([on_baseline]).map(result)).outcome
     };
 
-    assert_eq!(outcome(&[upgrade, on_baseline], false), Status::Unknown);
+    assert_eq!(outcome(&[upgrade, on_baseline], false), Status::Passed);
     assert_eq!(outcome(&[upgrade, on_baseline], true), Status::Failed);
     assert_eq!(outcome(&[upgrade, on_baseline, header.runs], false), Status::Failed);
     assert_eq!(outcome(&[upgrade], false), Status::Failed);

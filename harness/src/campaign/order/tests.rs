@@ -57,6 +57,9 @@ impl Simulation {
             let approach = if turn % 16 == 2 { Approach::Default } else { Approach::Data };
             run.step = Some(Step { turn, approach, ..Step::default() });
         }
+
+        // The tests of the schedule have the default run on the baseline.
+        plan.header.baselines.values_mut().for_each(|baseline| baseline.compared_runs.clear());
         plan
     }
 

@@ -159,7 +159,11 @@ impl Night {
             runs: plan.runs.len() as u32,
             known: self.known.clone(),
             past: self.before.as_ref().map(|night| night.plan.past.clone()).unwrap_or_default(),
-            baselines: self.baseline.iter().map(|_| ("kv".into(), Baseline::default())).collect(),
+            baselines: self
+                .baseline
+                .iter()
+                .map(|_| ("kv".into(), Baseline { name: "old".into(), ..Baseline::default() }))
+                .collect(),
             exploration: Some(Exploration {
                 is_open_ended: true,
                 aspects: vec![aspect],

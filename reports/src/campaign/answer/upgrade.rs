@@ -5,6 +5,7 @@ use checker::RunOutcome;
 use checker::symptom::{MIGRATION_FAILED, REFUSED_FUNCTION};
 
 use super::quotes::{beginning, evidence, sentences};
+use crate::campaign::finding::title;
 use crate::text::{joined, plural};
 
 const REASON_CHARACTERS: usize = 300;
@@ -84,6 +85,24 @@ fn of_runs(summary: &Summary, target: &str, said: &str) -> (Status, String) {
             format!("failed in {runs}")
         };
         return (Status::Failed, format!("{from}, {result}: {reason}"));
+    }
+
+    // Such a run has no failure of its own, but has not passed either.
+    let ages = summary.comparison.iter().flat_map(|comparison| &comparison.symptoms);
+    let own = ages.filter(|age| rows.iter().any(|row| row.planned.cell.name == age.cell));
+    let open =
+        own.filter(|age| age.tolerance.is_some() && age.is_failing_regression() || age.prevents_answer());
+    if let Some(age) = open.min_by_key(|age| age.rank()) {
+        return match age.repeats.is_regression() {
+            true => (
+                Status::Failed,
+                format!("{from}, worse than from the baseline to itself: {}", title(&age.symptom)),
+            ),
+            false => (
+                Status::Unknown,
+                format!("{from}, not decided: not compared with the baseline: {}", title(&age.symptom)),
+            ),
+        };
     }
 
     let passed = rows.iter().filter(|row| row.is_green());
