@@ -216,7 +216,8 @@ impl Question<'_> {
         (matches!(self.matter, Matter::Failure(_)) || !has_passed(&age)).then_some(age)
     }
 
-    /// Requirements and requests differ from variant to variant, so they are compared only in the runs that both builds make anyway.
+    /// Figures differ from variant to variant. So in a run that the baseline has not made, one counts only if no run of the baseline
+    /// comes near it.
     fn is_raised_by(&self, sample: &Sample<'_>) -> bool {
         let Some(share) = self.shown_in(sample).filter(|_| sample.is_of_tested_build()) else { return false };
         let Matter::Figure(figure) = self.matter else { return true };
@@ -225,15 +226,19 @@ impl Question<'_> {
         let twin =
             self.repeats_of(row).find(|other| !other.is_of_tested_build() && self.extent_in(other).is_some());
         let on_baseline = twin.and_then(|twin| self.extent_in(twin));
+        let is_unlike_baseline = || {
+            let of_baseline = self.of_target.iter().filter(|other| !other.is_of_tested_build());
+            twin.is_some() || self.largest(of_baseline).is_none_or(|largest| figure.is_worse(share, largest))
+        };
+
         let is_unexplained = match figure {
             _ if self.plan.retested_by(row.planned.run).is_some() => false,
             Figure::Requirement(_) => self.plan.is_on_both_builds(&row.planned) && twin.is_some(),
-            Figure::Requests(_) => self.plan.is_on_both_builds(&row.planned),
-            Figure::RequestsAfterUpgrade(_) => true,
-            Figure::ForcedStops => {
-                let mut of_baseline = self.of_target.iter().filter(|other| !other.is_of_tested_build());
-                twin.is_some() || of_baseline.all(|other| self.shown_in(other).is_none())
+            Figure::Requests(_) => {
+                self.plan.is_on_both_builds(&row.planned) || share.is_notable() && is_unlike_baseline()
             }
+            Figure::RequestsAfterUpgrade(_) => true,
+            Figure::ForcedStops => is_unlike_baseline(),
         };
         is_unexplained && figure.is_worse(share, on_baseline.unwrap_or_default())
     }

@@ -11,6 +11,7 @@ use super::baseline::Purpose;
 use super::exploration::Approach;
 use super::plan::{PlanHeader, PlannedRun};
 use super::repeats::FIRST_ROUND;
+use super::requirements::Unshown;
 use super::retests::MOST_IN_VAIN;
 use super::speed::{ENOUGH_PAIRS, MOST_PAIRS, Speed};
 use super::summary::{Row, Status};
@@ -53,6 +54,11 @@ pub(super) fn needed(plan: &PlanHeader, rows: &[&Row], speeds: &[Speed], ages: &
             && plan.tries_on_baseline(&row.planned, ended()).is_some_and(|tries| tries < MOST_IN_VAIN)
     };
     missing.extend(deciding.iter().filter(lacks_counterpart).map(|row| expected_s(&row.planned, &deciding)));
+
+    for one in Unshown::blocked(rows.iter().copied()) {
+        let repeats = one.repeats_left(plan, ended());
+        missing.extend(std::iter::repeat_n(expected_s(&one.row.planned, &[one.row]), repeats));
+    }
 
     // The next campaign may meet a known failure that this one has not, in each of these runs. Such a failure may be rare.
     let exposed = deciding.iter().filter(|row| plan.known_in(&row.planned.cell).next().is_some());

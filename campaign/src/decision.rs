@@ -34,10 +34,10 @@ pub enum Cause<'a> {
     /// A run is `unknown` although it saw no failure.
     Uncovered(&'a Row),
     MissingShards,
-    /// The upgrades of this target had their time.
-    Upgrade(&'a str),
     /// A known failure blocks a requirement of a release.
     Blocked(Unshown<'a>),
+    /// The upgrades of this target had their time.
+    Upgrade(&'a str),
     /// This run has no counterpart, because those on the baseline have measured nothing.
     Baseline(&'a Row),
     /// A comparison has had its repeats.
@@ -164,8 +164,16 @@ impl Summary {
             );
         }
 
-        let is_released = |one: &Unshown<'_>| self.plan.baselines.contains_key(&one.row.planned.cell.target);
-        all.extend(self.blocked().into_iter().filter(is_released).map(Cause::Blocked));
+        let has_baseline = |one: &Unshown<'_>| self.plan.baselines.contains_key(&one.row.planned.cell.target);
+        for one in self.blocked().into_iter().filter(has_baseline) {
+            let repeated =
+                || format!("run {}, which a known failure has cut short, was repeated", one.row.planned.run);
+            all.push(if one.repeats_left(&self.plan, &self.runs) > 0 {
+                Cause::Time(repeated())
+            } else {
+                Cause::Blocked(one)
+            });
+        }
 
         for age in comparison.symptoms.iter().filter(|age| age.prevents_answer()) {
             let compared =

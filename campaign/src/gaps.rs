@@ -49,9 +49,7 @@ impl Summary {
 
     /// The requirements that no run has shown, because a known failure has blocked them.
     pub fn blocked(&self) -> Vec<Unshown<'_>> {
-        let by_target = group_by(&self.runs, |row| &row.planned.cell.target);
-        let unshown = by_target.values().flat_map(|rows| Unshown::among(rows));
-        unshown.filter(|one| one.blocker().is_some()).collect()
+        Unshown::blocked(&self.runs)
     }
 
     fn without_run(&self, rows: &[&Row], tried: &[&Tried]) -> Option<(String, Option<String>)> {

@@ -11,8 +11,9 @@ use judge::run_health::NOT_STARTED;
 use super::baseline::Purpose;
 use super::exploration::Approach;
 use super::past::has_started;
-use super::plan::RunResult;
-use super::summary::{Row, Status};
+use super::plan::{PlanHeader, RunResult};
+use super::retests::MOST_IN_VAIN;
+use super::summary::{Row, Status, group_by};
 use super::symptom::IncidentSummary;
 
 impl RunResult {
@@ -134,7 +135,12 @@ impl Row {
 
     fn shows(&self, other: &Row, entry: &Entry) -> bool {
         let Some(result) = &self.result else { return false };
+
+        // A run without the fault that causes a known failure says nothing about what that failure hides.
+        let has_faults =
+            || other.planned.cell.nemesis.iter().all(|fault| self.planned.cell.nemesis.contains(fault));
         let is_comparable = match &entry.subject {
+            _ if matches!(entry.lack(), Some(Lack::Blocked { .. })) && !has_faults() => false,
             Subject::Stated => false,
             Subject::Requirement { requirement: Requirement::Workload | Requirement::Results } => {
                 self.planned.cell.workload == other.planned.cell.workload
@@ -189,11 +195,31 @@ impl<'a> Unshown<'a> {
         all
     }
 
+    /// Those that a known failure has blocked, among the runs of the tested build.
+    pub(super) fn blocked(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Self> {
+        let own = rows.into_iter().filter(|row| !row.planned.on_baseline);
+        let by_target = group_by(own, |row| &row.planned.cell.target);
+        by_target.values().flat_map(|rows| Self::among(rows)).filter(|one| one.blocker().is_some()).collect()
+    }
+
+    /// How many more repeats of its run a release check makes, in case the failure does not come every time.
+    pub(super) fn repeats_left<'r>(
+        &self,
+        plan: &PlanHeader,
+        rows: impl IntoIterator<Item = &'r Row>,
+    ) -> usize {
+        let is_repeat =
+            |row: &&Row| plan.repeats(&row.planned, &self.row.planned, false) && row.result.is_some();
+        MOST_IN_VAIN.saturating_sub(rows.into_iter().filter(is_repeat).count())
+    }
+
     /// The known failure that has blocked it.
     pub fn blocker(&self) -> Option<&'a IncidentSummary> {
-        let Some(Lack::Blocked { by, anomaly: Some(id), .. }) = self.entry.lack() else { return None };
+        let Some(Lack::Blocked { by, anomaly, .. }) = self.entry.lack() else { return None };
         let all = &self.row.result.as_ref()?.anomalies;
-        all.iter().find(|one| one.id == *id).or_else(|| all.iter().find(|one| one.symptom.kind == *by))
+        all.iter()
+            .find(|one| Some(&one.id) == anomaly.as_ref())
+            .or_else(|| all.iter().find(|one| one.symptom.kind == *by))
     }
 
     /// Whether the end of the budget may be its cause.

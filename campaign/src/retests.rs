@@ -14,6 +14,7 @@ use super::bug::{Bug, Gone};
 use super::past::Past;
 use super::plan::{PlanHeader, PlannedRun};
 use super::repeats::Repeats;
+use super::requirements::Unshown;
 use super::summary::{Row, Status};
 use super::symptom::RunSymptom;
 
@@ -61,10 +62,15 @@ impl PlanHeader {
 
         let ages = SymptomAge::all(self, ended);
         let deciding = ages.iter().filter(|age| age.can_fail() && !age.is_settled_by(&ages));
-        let wanted = begun
-            .filter(lacks_counterpart)
-            .map(|run| (run, true))
-            .chain(self.repeats_for(deciding, ended, running));
+        let wanted = begun.filter(lacks_counterpart).map(|run| (run, true));
+        let wanted = wanted.chain(self.repeats_for(deciding, ended, running));
+
+        let compared = ended.iter().filter(|row| self.baselines.contains_key(&row.planned.cell.target));
+        let has_repeats = |one: &Unshown<'_>| {
+            one.repeats_left(self, ended) > self.running_repeats(&one.row.planned, false, running) as usize
+        };
+        let blocked = Unshown::blocked(compared).into_iter().filter(has_repeats);
+        let wanted = wanted.chain(blocked.map(|one| (&one.row.planned, false)));
         self.first_of(wanted, ended, running, fits)
     }
 

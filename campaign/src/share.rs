@@ -19,6 +19,8 @@ const SMALL: f64 = 0.01;
 /// Requests fail more often if their odds have risen by this factor, and their share by this much.
 const ODDS_FACTOR: f64 = 2.0;
 const RISE: f64 = 0.005;
+/// Failed requests of a chosen variant call for its run on the baseline from this share on.
+const NOTABLE: f64 = 0.05;
 
 /// So many of so many keys, operations or requests. What is only counted, such as a log line, has a `total` of 0.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +58,10 @@ impl Share {
 
     pub(crate) fn is_small(self) -> bool {
         self.total > 0 && self.fraction() < SMALL
+    }
+
+    pub(crate) fn is_notable(self) -> bool {
+        self.fraction() >= NOTABLE
     }
 
     /// Whether a failure of this extent is not much larger than an `earlier` one.

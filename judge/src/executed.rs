@@ -42,6 +42,10 @@ impl Default for Executed {
 }
 
 impl Executed {
+    pub fn read(run: &RunPaths) -> Result<Self, crate::ReadError> {
+        crate::run::stored::read_other(&Self::path(run), SCHEMA)
+    }
+
     pub fn path(run: &RunPaths) -> PathBuf {
         run.dir.join("tests.json")
     }

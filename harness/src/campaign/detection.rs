@@ -12,7 +12,6 @@ use judge::run::stored::read_verdict;
 
 use super::stand_ins;
 use crate::perform::private_values::PrivateValues;
-use crate::store::read_json;
 
 /// Those of the violations of a run.
 pub(super) fn detectors(paths: &RunPaths, stored: &StoredVerdict) -> Vec<Detector> {
@@ -45,7 +44,7 @@ fn exercised(paths: &RunPaths, ledger: Ledger, aliases: &dyn Fn(&str) -> Vec<Str
     }
 
     // What cannot be read is no evidence.
-    let executed = read_json(&Executed::path(paths)).unwrap_or_default();
+    let executed = Executed::read(paths).unwrap_or_default();
     let entries = assertions::read(paths).unwrap_or_default();
     Some(Exercised::new(ledger, executed, &entries, aliases))
 }

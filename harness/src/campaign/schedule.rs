@@ -202,13 +202,9 @@ impl Runs<'_> {
             return Duration::ZERO;
         }
 
-        // What a crash test finds on a strict disk is compared too. One run on the baseline usually shows it again.
+        // Any run can show a difference, such as a failure on a strict disk. One run on the baseline usually shows that too.
         let has_entries = self.plan.known_in(&run.cell).any(|known| !known.accepts_regression());
-        let repeats =
-            if has_entries { 2 * FIRST_ROUND + self.running.len() } else { run.cell.is_sweep.into() };
-        if repeats == 0 {
-            return Duration::ZERO;
-        }
+        let repeats = if has_entries { 2 * FIRST_ROUND + self.running.len() } else { 1 };
 
         // The first repeat has none beside it.
         let at_once = if timing::runs_alone(run) { 1.0 } else { jobs.max(1.0) };

@@ -252,8 +252,9 @@ fn failure_on_a_strict_disk_fails_a_release_only_if_the_baseline_lacks_it() {
         })
     };
     expect![[r#"
-        passed
-        regressions: lost write (a violation only with `--disk strict`): 5 of 5 here, 0 of 5 on the baseline
+        failed
+        regressions: lost write (on a strict disk): 5 of 5 here, 0 of 5 on the baseline
+        to accept: add `{ issue = "link to the issue", cell = "kv/set/kill/3", kind = "regression:lost", title = "lost write", until = 0000-01-31 },` to the list `known` of the campaign file
         old bugs: none
         upgrade: from old/kv, passed in 2 of 2 runs
     "#]]

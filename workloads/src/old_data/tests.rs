@@ -1,3 +1,5 @@
+//! Each family of workloads against a store that keeps its old data, and one that does not.
+
 use serde_json::json;
 
 use super::*;

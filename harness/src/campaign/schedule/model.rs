@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use campaign::{
     Approach, Aspect, Baseline, Cell, Dimension, Exploration, Figures, IncidentSummary, Known, PlanHeader,
-    PlannedRun, PlannedSweep, Purpose, Row, RunCoverage, RunResult, Share, Step, Summary, Symptom, summarize,
+    PlannedRun, PlannedSweep, ProofFact, Proofs, Purpose, Row, RunCoverage, RunResult, Share, Step, Summary,
+    Symptom, summarize,
 };
 use checker::{Extent, ExtentUnit, RunOutcome};
 use judge::incident::Doubt;
@@ -256,8 +257,9 @@ impl Machine<'_> {
             add(&mut result, flaw, true);
         }
         for flaw in Vec::from_iter(last.iter().filter(|flaw| self.shows(run, flaw, true))) {
+            let without = result.clone();
             add(&mut result, flaw, false);
-            self.met.extend((!run.on_baseline).then_some(*flaw));
+            self.met.extend((!run.on_baseline && result != without).then_some(*flaw));
         }
 
         result.kinds = internal::lists::distinct(result.anomalies.iter().map(|one| one.symptom.kind.clone()));
@@ -280,7 +282,7 @@ fn passed(run: &PlannedRun, mut result: RunResult) -> RunResult {
     let functions: &[&str] = match &*run.cell.workload {
         _ if run.cell.is_sweep => &[],
         "mixed" => &["read", "write", "cas"],
-        _ => &["read", "write"],
+        _ => &["read", "write", "generate"],
     };
 
     let mut subjects = Vec::from_iter(functions.iter().copied().map(function).chain([Subject::End]));
@@ -389,6 +391,10 @@ fn add_incident(result: &mut RunResult, flaw: &Flaw, is_of_old_nodes: bool) {
         unit: ExtentUnit::Writes,
     });
     one.count += count;
+    if let Place::Fault(fault) = flaw.place {
+        one.proofs =
+            Some(Proofs { headline: String::new(), count: 1, shared: vec![ProofFact::During(fault.into())] });
+    }
     one.is_before_faults |= is_of_old_nodes && flaw.place == Place::Anywhere;
     one.is_of_old_build &= is_of_node && is_of_old_nodes;
     one.is_of_new_build |= is_of_node && !is_of_old_nodes;

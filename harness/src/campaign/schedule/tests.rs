@@ -59,6 +59,8 @@ const CHANGES: &[Change] = &[
     Harmful(always(LosesOnStrictDisk, Fault("power")), 1),
     Harmful(always(Refuses("write", 33), Anywhere), 1),
     Harmful(always(Refuses("cas", 2), Anywhere), 1),
+    Harmful(always(Refuses("generate", 33), Anywhere), 1),
+    Harmful(always(Refuses("write", 33), Fault("clock")), 1),
     Harmful(always(Refuses("cas", 100), Anywhere), 1),
     Harmful(always(Refuses("read", 20), OldData), 1),
     Harmful(always(IgnoresStopSignal, Anywhere), 1),
@@ -72,6 +74,7 @@ const CHANGES: &[Change] = &[
     Harmless(None, Some(always(IsSlow, Anywhere))),
     Harmless(Some(always(Refuses("cas", 10), Anywhere)), Some(always(Refuses("cas", 13), Anywhere))),
     keeps(Refuses("write", 30), Anywhere),
+    keeps(Refuses("generate", 30), Anywhere),
     keeps(IgnoresStopSignal, Anywhere),
     keeps(LosesOnStrictDisk, Fault("power")),
     keeps(Idles, Fault("kill")),
@@ -163,9 +166,12 @@ fn no_budget_approves_a_harmful_change_or_rejects_a_harmless_one() {
         for budget in SHORT_BUDGETS_S.map(Duration::from_secs) {
             let Outcome { summary, met } = release(change, known, budget, seed);
 
-            // Only an exploration that gets far enough has these faults.
-            let can_be_missed =
-                |flaw: Flaw| matches!(flaw.place, Fault("clock" | "power")) && !met.contains(&flaw);
+            // Only an exploration that gets far enough has these faults, and this function.
+            let can_be_missed = |flaw: Flaw| {
+                (matches!(flaw.place, Fault("clock" | "power"))
+                    || matches!(flaw.effect, Refuses("generate", _)))
+                    && !met.contains(&flaw)
+            };
             let is_wrong = match change {
                 Harmful(flaw, _) | Worsens(flaw, _) => code(&summary) == 0 && !can_be_missed(flaw),
                 Harmless(..) => code(&summary) == 1,
@@ -217,7 +223,15 @@ fn known_bug_that_the_baseline_shows_with_the_same_seed_is_not_repeated() {
 
 #[test]
 fn known_bug_that_is_more_frequent_or_larger_is_a_regression() {
-    expect![[r#""#]].assert_eq(&answer(&with_known(KNOWN_BUGS[0], always(Loses(300), Fault("kill")), 1)));
+    expect![[r#"
+        answer: do not release: 1 regression (explored in 8 runs)
+        regressions: lost write (bug 0bd9ec50, known): 5 of 5 here, 5 of 5 on the baseline, and affects 300 of 1,000 against 2 of 1,000
+        to accept: add `{ issue = "", cell = "kv/mixed/kill+pause/3", kind = "regression:lost", title = "lost write", until = 2027-01-19 },` to the list `known` of the campaign file
+        to accept: add `{ issue = "", cell = "kv/mixed/kill+pause+upgrade/3", kind = "regression:lost", title = "lost write", until = 2027-01-19 },` to the list `known` of the campaign file
+        to accept: add `{ issue = "", cell = "kv/sessions/kill/3", kind = "regression:lost", title = "lost write", until = 2027-01-19 },` to the list `known` of the campaign file
+        old bugs: none
+        upgrade: from old, not decided: not compared with the baseline: lost write
+    "#]].assert_eq(&answer(&with_known(KNOWN_BUGS[0], always(Loses(300), Fault("kill")), 1)));
     assert!((0..20).all(|seed| code(&with_known(RARE_LOSS, KNOWN_BUGS[0], seed)) == 1));
 }
 
@@ -230,7 +244,14 @@ fn rare_known_bug_that_has_become_large_is_never_approved_once_it_was_seen() {
     );
 
     assert!(seen.len() >= 5 && seen.iter().all(|summary| code(summary) != 0));
-    expect![[r#""#]].assert_eq(&answer(&seen[0]));
+    expect![[r#"
+        answer: not decided: lost write in run 2 is too rare to compare, and too large to pass; a longer budget would not help: read the report of that run; an entry with `regression:` accepts it (explored in 8 runs)
+        regressions: not compared for the failures of unknown age
+        to accept: add `{ issue = "", cell = "kv/mixed/kill+pause+upgrade/3", kind = "regression:lost", title = "lost write", until = 2027-01-19 },` to the list `known` of the campaign file
+        old bugs: not compared for the failures of unknown age
+        age unknown: lost write (bug 0bd9ec50, known): 0 of 5 here, 0 of 5 on the baseline, and affects 1,000 of 1,000 against none
+        upgrade: from old, not decided: not compared with the baseline: lost write
+    "#]].assert_eq(&answer(&seen[0]));
 }
 
 #[test]
@@ -240,14 +261,27 @@ fn release_that_repairs_a_loss_at_the_last_stop_passes_unless_it_loses_more() {
         Night { baseline: Some(vec![old]), build, budget: AMPLE, ..Night::default() }.run().summary
     };
 
-    expect![[r#""#]].assert_eq(&answer(&night(Vec::new())));
+    expect![[r#"
+        answer: nothing that was tested prevents a release (explored in 8 runs)
+        regressions: none
+        old bugs: lost write (only in the upgrade, from the baseline): 1 of 1 here, 1 of 1 on the baseline
+        upgrade: from old, passed in 2 of 2 runs
+    "#]]
+    .assert_eq(&answer(&night(Vec::new())));
     assert_eq!(code(&night(vec![always(Loses(900), OldData)])), 1);
 }
 
 #[test]
 fn answer_names_a_difference_with_its_figures_and_the_offered_entry_accepts_it() {
     let change = Harmful(always(Refuses("write", 33), Fault("pause")), 1);
-    expect![[r#""#]].assert_eq(&answer(&release(change, None, AMPLE, 1).summary));
+    expect![[r#"
+        answer: do not release: 1 regression (explored in 8 runs)
+        regressions: failed requests after the upgrade: write: 5 of 5 here, 0 of 5 on the baseline, and affects 660 of 2,000 against 0 of 2,000; failed requests: write: 5 of 5 here, 0 of 5 on the baseline, and affects 660 of 2,000 against 0 of 2,000
+        to accept: add `{ issue = "link to the issue", cell = "kv/mixed/kill+pause+upgrade/3", kind = "regression:failed-requests", title = "failed requests after the upgrade", name = "write", until = 2027-01-19 },` to the list `known` of the campaign file
+        to accept: add `{ issue = "link to the issue", cell = "kv/mixed/kill+pause/3", kind = "regression:failed-requests", title = "failed requests", name = "write", until = 2027-01-19 },` to the list `known` of the campaign file
+        old bugs: none
+        upgrade: from old, worse than from the baseline to itself: failed requests after the upgrade: write
+    "#]].assert_eq(&answer(&release(change, None, AMPLE, 1).summary));
 
     let Harmful(flaw, _) = change else { unreachable!() };
     let accepted =
@@ -269,23 +303,20 @@ fn requirement_that_a_known_failure_always_blocks_passes_a_night_and_decides_no_
 
     let summary = night.run().summary;
     assert_eq!(code(&summary), 0);
-    expect![[r#""#]].assert_eq(&reports::campaign::limits(&summary).join("\n"));
+    expect!["No run of kv has shown that the replicas are compared, because a known failure (crash: stale lock) has blocked it."].assert_eq(&reports::campaign::limits(&summary).join("\n"));
 
-    let bug = always(StaysDown("stale lock"), Fault("kill"));
-    let mut night =
-        Night { baseline: Some(vec![bug]), build: vec![bug], budget: Duration::from_secs(150), ..night };
-    assert_eq!(code(&night.run().summary), 0, "the upgrade without faults has compared the replicas");
+    let bug = always(StaysDown("stale lock"), Fault("pause"));
+    expect![[r#""#]].assert_eq(&answer(&with_known(bug, bug, 1)));
 
-    night.build.push(always(StaysDown("stale lock"), Fault("upgrade")));
-    night.baseline = Some(night.build.clone());
-    assert_eq!(code(&night.run().summary), 3);
+    let rare = Flaw { one_in: 4, ..bug };
+    assert!((0..10).all(|seed| code(&with_known(rare, rare, seed)) == 0));
 }
 
 #[test]
 fn other_runs_make_up_only_for_a_requirement_that_they_show() {
     let night = |flaw| Night { build: vec![flaw], budget: AMPLE, ..Night::default() }.run().summary;
 
-    expect![[r#""#]].assert_eq(&reports::campaign::headline(&night(always(Refuses("cas", 100), Anywhere))));
+    expect!["Not decided: too little of kv was covered: no run has shown that enough `cas` succeed (run 1: too few were seen); the reports of its runs say what to change. 8 runs: 4 with low coverage, 4 passed"].assert_eq(&reports::campaign::headline(&night(always(Refuses("cas", 100), Anywhere))));
     assert_eq!(code(&night(always(Refuses("cas", 100), Fault("pause")))), 0);
     assert_eq!(code(&night(always(NeverFailsOver, Anywhere))), 3);
     assert_eq!(code(&night(always(Idles, Fault("kill")))), 0);
@@ -305,5 +336,5 @@ fn night_fails_while_a_known_bug_is_far_larger_than_its_record() {
     let next = after(Some(larger.clone()), 300);
 
     assert_eq!([&first, &like, &larger, &next].map(code), [0, 0, 1, 1]);
-    expect![[r#""#]].assert_eq(&reports::campaign::limits(&larger).join("\n"));
+    expect!["A known bug (lost write) is far larger than its record: 300 of 1,000 in run 1, and at most 4 of 1,000 before. Only an entry with `regression:` accepts that."].assert_eq(&reports::campaign::limits(&larger).join("\n"));
 }
