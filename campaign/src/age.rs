@@ -340,8 +340,8 @@ impl Question<'_> {
 
     /// The standing of a failure that is not more frequent or usually larger, as far as its repeats can tell.
     fn by_extent(&self, largest: Share) -> Standing {
-        let target = &self.samples[0].row.planned.cell.target;
-        let recorded = self.plan.past.extent_of(target, &self.symptom()).unwrap_or_default();
+        let cell = &self.samples[0].row.planned.cell;
+        let recorded = self.plan.past.extent_of(cell, &self.symptom()).unwrap_or_default();
 
         match self.largest_on_baseline() {
             Some(old) if self.is_like(largest, old) => Standing::Old,

@@ -105,9 +105,9 @@ pub struct Bug {
     /// The [`RunResult::private_values`] in the names of its symptoms, which later campaigns show without its runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub private_values: Vec<String>,
-    /// The largest extent of its symptoms in a history, by their titles. One that has failed a night for its size is not recorded.
+    /// The largest extent of its symptoms in a history, by cell and title. One that has failed a night for its size is not recorded.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub extents: BTreeMap<String, Share>,
+    pub extents: BTreeMap<String, BTreeMap<String, Share>>,
     /// The records of its symptoms, if these have not always appeared together. Its own counts are then those of the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub parts: Vec<Bug>,
@@ -287,7 +287,8 @@ impl Bug {
         };
         for one in found.iter().filter(is_accepted) {
             let Some(extent) = one.incident.and_then(|incident| incident.extent) else { continue };
-            let largest = self.extents.entry(one.symptom.title.clone()).or_default();
+            let of_cell = self.extents.entry(one.cell().name.clone()).or_default();
+            let largest = of_cell.entry(one.symptom.title.clone()).or_default();
             *largest = std::cmp::max_by(*largest, extent.into(), Share::by_size);
         }
 

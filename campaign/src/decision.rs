@@ -192,7 +192,7 @@ impl Summary {
         let ended = rows.iter().filter(|row| has_had_its_time(row)).count();
         let is_decided = rows.iter().any(|row| row.is_green() || row.status == Status::Failed);
 
-        if ended < planned || !is_decided && ended < rows.len().max(1) {
+        if ended < planned || !is_decided && ended < rows.len() {
             return Some(Cause::Time("the upgrade was decided".to_owned()));
         }
         (!is_decided).then_some(Cause::Upgrade(target))

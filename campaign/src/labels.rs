@@ -25,7 +25,7 @@ impl Labels {
         let has_grown = |incident: &&IncidentSummary| {
             let symptom = &incident.symptom;
             let entries = plan.known_in(cell).filter(|known| known.covers(symptom));
-            let extents = incident.extent.map(Share::from).zip(plan.past.extent_of(&cell.target, symptom));
+            let extents = incident.extent.map(Share::from).zip(plan.past.extent_of(cell, symptom));
 
             entries.map(Known::accepts_regression).max() == Some(false)
                 && extents.is_some_and(|(extent, recorded)| !extent.is_small() && !extent.is_like(recorded))

@@ -10,14 +10,15 @@ use internal::lists::Order;
 use super::bug::{Bug, Gone};
 use super::detection::Detector;
 use super::past::Past;
+use super::plan::Cell;
 use super::share::Share;
 use super::summary::Row;
 use super::symptom::{RunSymptom, Symptom};
 
 impl Past {
-    /// The largest extent that the record has of a symptom.
-    pub fn extent_of(&self, target: &str, symptom: &Symptom) -> Option<Share> {
-        self.bug_with(target, symptom)?.extents.get(&symptom.title).copied()
+    /// The largest extent that the record has of a symptom in a cell. Those of other cells have other keys and faults.
+    pub fn extent_of(&self, cell: &Cell, symptom: &Symptom) -> Option<Share> {
+        self.bug_with(&cell.target, symptom)?.extents.get(&cell.name)?.get(&symptom.title).copied()
     }
 
     pub fn parts(&self) -> impl Iterator<Item = &Bug> {

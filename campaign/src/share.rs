@@ -70,7 +70,8 @@ impl Share {
             0 => self.affected as f64 <= FACTOR * earlier.affected as f64,
             _ => self.fraction() <= FACTOR * earlier.fraction(),
         };
-        let is_total_loss = self.fraction() >= NEARLY_ALL && earlier.fraction() <= 0.5;
+        let is_total_loss =
+            self.fraction() >= NEARLY_ALL && earlier.fraction() <= 0.5 && self.affected > earlier.affected;
 
         (is_within_factor || self.affected <= earlier.affected.saturating_add(FEW)) && !is_total_loss
     }
@@ -113,6 +114,7 @@ mod tests {
             ((5, 20), (1, 1000), false),
             ((8, 8), (2, 8), false),
             ((8, 8), (7, 8), true),
+            ((1, 1), (1, 10), true),
             ((3, 0), (0, 0), true),
             ((40, 0), (2, 0), false),
         ];

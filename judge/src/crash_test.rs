@@ -319,7 +319,8 @@ impl CrashFinding {
         let explanation = format!("{} {}{end}", anomaly.explanation, self.circumstances_and_damage());
         let symptom = Symptom { name, ..Symptom::of(anomaly) };
         let incident = Incident::new(symptom, *standing, explanation);
-        let incident = Incident { count: self.states.max(1), ..incident.on(self.node.as_ref()) };
+        let incident =
+            Incident { count: self.states.max(1), extent: anomaly.extent, ..incident.on(self.node.as_ref()) };
         self.cut.iter().fold(incident, |incident, cut| incident.at(cut.time))
     }
 

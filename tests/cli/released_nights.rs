@@ -131,8 +131,8 @@ fn changed_plan_of_a_release_and_a_later_format_are_refused() {
         ("plan.jsonl", "campaign merge night"),
         ("summary.json", "compare night night"),
     ] {
-        dir.write(&format!("night/{file}"), "{\"schema\":4}\n");
-        assert_has(&dir.run(2, line), &[file, "has format 4", "use a later version"]);
+        dir.write(&format!("night/{file}"), "{\"schema\":5}\n");
+        assert_has(&dir.run(2, line), &[file, "has format 5", "use a later version"]);
     }
 }
 

@@ -127,7 +127,7 @@ fn larger_than_recorded(summary: &Summary) -> Vec<String> {
     for (row, result) in summary.results().filter(|_| summary.comparison.is_none()) {
         for one in result.anomalies.iter().filter(|one| row.labels.regressions.contains(&one.symptom)) {
             let target = &row.planned.cell.target;
-            let recorded = summary.plan.past.extent_of(target, &one.symptom).unwrap_or_default();
+            let recorded = summary.plan.past.extent_of(&row.planned.cell, &one.symptom).unwrap_or_default();
             all.entry((target, &one.symptom)).or_insert_with(|| {
                 format!(
                     "A known bug ({}) is far larger than its record: {} in run {}, and at most {recorded} before. Only an entry with \

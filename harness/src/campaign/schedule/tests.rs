@@ -323,6 +323,17 @@ fn other_runs_make_up_only_for_a_requirement_that_they_show() {
 }
 
 #[test]
+fn extent_in_one_combination_says_nothing_about_another() {
+    let after = |before: Option<Summary>, writes| {
+        let build = vec![always(Loses(writes), Fault("pause")), always(Loses(900), Fault("clock"))];
+        Night { known: vec![entry(&build[0])], build, budget: AMPLE, before, ..Night::default() }
+            .run()
+            .summary
+    };
+    assert_eq!([20, 950].map(|writes| code(&after(Some(after(None, 20)), writes))), [0, 1]);
+}
+
+#[test]
 fn night_fails_while_a_known_bug_is_far_larger_than_its_record() {
     let after = |before: Option<Summary>, writes| {
         let bug = always(Loses(writes), Fault("kill"));

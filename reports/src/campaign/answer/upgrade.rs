@@ -112,7 +112,12 @@ fn of_runs(summary: &Summary, target: &str, said: &str) -> (Status, String) {
 
     match (passed, old.len()) {
         (0, 0) => {
-            let why = rows.iter().find_map(|row| lack(row));
+            let is_planned = !rows.is_empty() || summary.plan.baselines[target].upgrades > 0;
+            let unplanned = || {
+                (!is_planned)
+                    .then(|| "none is planned; it needs a combination that is no crash test".to_owned())
+            };
+            let why = rows.iter().find_map(|row| lack(row)).or_else(unplanned);
             (
                 Status::Unknown,
                 format!("{from}, not decided: {}", why.as_deref().unwrap_or("no run has ended")),
