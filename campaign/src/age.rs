@@ -52,7 +52,7 @@ pub enum Tolerance {
     StrictDisk,
     /// Only upgrades have it, and it is a failure of the baseline's nodes.
     Baseline,
-    /// It is a [`Figure`].
+    /// It is a difference in requirements, failed requests or forced stops.
     Figure,
 }
 

@@ -16,7 +16,7 @@ const STARTS: u32 = 26;
 pub struct CrashTime {
     /// The date of the first of them. A slow night must not keep crash tests out for ever.
     pub date: Date,
-    /// See [`super::SweepFigures::verdict_ms`].
+    /// See [`judge::crash_test::SweepFigures::verdict_ms`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict_ms: Option<u64>,
     /// The usual recovery from a fault in a run.

@@ -404,7 +404,7 @@ pub struct RunResult {
     pub directory: Option<String>,
     /// The version that the target reported.
     pub target_version: String,
-    /// See [`super::Build::version_end`].
+    /// See [`judge::build::Build::version_end`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version_end: Option<String>,
     pub target_digest: String,

@@ -306,7 +306,12 @@ fn requirement_that_a_known_failure_always_blocks_passes_a_night_and_decides_no_
     expect!["No run of kv has shown that the replicas are compared, because a known failure (crash: stale lock) has blocked it."].assert_eq(&reports::campaign::limits(&summary).join("\n"));
 
     let bug = always(StaysDown("stale lock"), Fault("pause"));
-    expect![[r#""#]].assert_eq(&answer(&with_known(bug, bug, 1)));
+    expect![[r#"
+        answer: not decided: no run of kv has shown that the replicas are compared, because a known failure (crash: stale lock) has blocked it; a longer budget would not help: leave `pause` out of the faults (explored in 8 runs)
+        regressions: none
+        old bugs: crash: stale lock (bug fba23d3d, known): 3 of 3 here, 1 of 1 on the baseline
+        upgrade: from old, passed in 1 of 2 runs
+    "#]].assert_eq(&answer(&with_known(bug, bug, 1)));
 
     let rare = Flaw { one_in: 4, ..bug };
     assert!((0..10).all(|seed| code(&with_known(rare, rare, seed)) == 0));
