@@ -264,9 +264,10 @@ impl Question<'_> {
         let is_like_twin =
             baseline.first().is_some_and(|twin| is_shown(*twin) && self.is_like(largest, *twin));
         let standing = match (progress, tolerance) {
-            // It fails the campaign anyway, so its extent is not worth any repeats.
-            (_, None) if self.largest_on_baseline().is_some() => Standing::Old,
+            // It fails the campaign anyway, so its frequency is not worth any repeats.
+            (_, None) if self.by_extent(largest) == Standing::Old => Standing::Old,
             (Progress::Proven, _) => Standing::Regression,
+            (Progress::Ended, None) if self.largest_on_baseline().is_some() => Standing::Old,
             (_, None) => Standing::Undecided,
             _ if is_like_twin || tolerance == Some(Tolerance::Baseline) && self.is_only_on_old_nodes() => {
                 Standing::Old
@@ -359,9 +360,14 @@ impl Question<'_> {
         sorted.get(sorted.len() / 2).copied()
     }
 
+    /// Old data is only a small part of an upgrade's history, so its whole loss can be within the usual factor. Without other
+    /// faults, the extent hardly varies, and has to be closer.
     fn is_like(&self, new: Share, old: Share) -> bool {
+        let run = &self.samples[0].row.planned;
+        let is_plain_upgrade = run.purpose == Some(Purpose::Upgrade) && run.cell.nemesis.len() == 1;
+
         match self.matter {
-            Matter::Failure(_) => new.is_like(old),
+            Matter::Failure(_) => new.is_like(old) && !(is_plain_upgrade && new.fails_more_than(old)),
             Matter::Figure(figure) => !figure.is_worse(new, old),
         }
     }

@@ -64,8 +64,8 @@ impl Figure {
     pub(super) fn is_worse(&self, new: Share, old: Share) -> bool {
         match self {
             Self::Requests(_) | Self::RequestsAfterUpgrade(_) => new.fails_more_than(old),
-            Self::Requirement(_) | Self::ForcedStops if old.affected == 0 => new.affected > 0,
-            Self::Requirement(_) | Self::ForcedStops => !new.is_like(old),
+            // One more stop may be that of another role.
+            Self::Requirement(_) | Self::ForcedStops => new.affected > old.affected,
         }
     }
 

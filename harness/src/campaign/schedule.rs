@@ -10,7 +10,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use campaign::{FIRST_ROUND, PlanHeader, PlannedRun, Row, RunResult, Status, compare_builds};
+use campaign::{FIRST_ROUND, PlanHeader, PlannedRun, Purpose, Row, RunResult, Status, compare_builds};
 
 use super::baseline::measures_speed;
 use super::order::{Queue, SoFar};
@@ -104,8 +104,15 @@ impl<'a> Schedule<'a> {
         self.queue.is_done(&self.runs.rows)
     }
 
+    /// The failure of an upgrade may be that of the baseline, so it waits for one run of that.
     pub(super) fn has_failed_fast(&self) -> bool {
-        self.plan.header.fail_fast && self.runs.has_failed()
+        let Runs { rows, violations, .. } = &self.runs;
+        let is_certain = |failed: &Row| {
+            failed.planned.purpose != Some(Purpose::Upgrade)
+                || rows.iter().any(|row| row.planned.on_baseline && row.planned.cell == failed.planned.cell)
+        };
+        self.plan.header.fail_fast
+            && violations.iter().any(|row| row.status == Status::Failed && is_certain(row))
     }
 
     /// Returns when no run is going on, and no further one can start. One that ends may free a cluster, or call for retests.

@@ -83,6 +83,7 @@ pub(super) struct Night {
     pub(super) known: Vec<Known>,
     pub(super) budget: Duration,
     pub(super) seed: u64,
+    pub(super) fail_fast: bool,
     pub(super) before: Option<Summary>,
 }
 
@@ -115,6 +116,7 @@ impl Night {
             now: Duration::ZERO,
             running: Vec::new(),
             results: Vec::new(),
+            is_stopped: false,
             met: Vec::new(),
         };
         Schedule::new(&plan, plan.runs.iter().collect(), Vec::new(), Some(self.budget), JOBS)
@@ -159,6 +161,7 @@ impl Night {
         plan.header = PlanHeader {
             runs: plan.runs.len() as u32,
             known: self.known.clone(),
+            fail_fast: self.fail_fast,
             past: self.before.as_ref().map(|night| night.plan.past.clone()).unwrap_or_default(),
             baselines: self
                 .baseline
@@ -183,6 +186,7 @@ struct Machine<'a> {
     /// Each with its start and its end.
     running: Vec<(PlannedRun, Duration, Duration)>,
     results: Vec<RunResult>,
+    is_stopped: bool,
     met: Vec<Flaw>,
 }
 
@@ -224,10 +228,12 @@ impl Runner for Machine<'_> {
         self.results.extend(row.result.clone());
     }
 
-    fn stop(&mut self) {}
+    fn stop(&mut self) {
+        self.is_stopped = true;
+    }
 
     fn is_stopped(&self) -> bool {
-        false
+        self.is_stopped
     }
 }
 

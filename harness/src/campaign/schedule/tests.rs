@@ -121,7 +121,8 @@ fn release(change: Change, known: Option<Flaw>, budget: Duration, seed: u64) -> 
     };
     let baseline = Some(known.into_iter().chain(old).collect());
     let build = known.into_iter().chain(new).collect();
-    Night { baseline, build, known: known.iter().map(entry).collect(), budget, seed, before: None }.run()
+    Night { baseline, build, known: known.iter().map(entry).collect(), budget, seed, ..Night::default() }
+        .run()
 }
 
 fn code(summary: &Summary) -> u8 {
@@ -208,7 +209,7 @@ fn with_known(old: Flaw, new: Flaw, seed: u64) -> Summary {
         known: vec![entry(&old)],
         budget: AMPLE,
         seed,
-        before: None,
+        ..Night::default()
     }
     .run()
     .summary
@@ -268,7 +269,34 @@ fn release_that_repairs_a_loss_at_the_last_stop_passes_unless_it_loses_more() {
         upgrade: from old, passed in 2 of 2 runs
     "#]]
     .assert_eq(&answer(&night(Vec::new())));
-    assert_eq!(code(&night(vec![always(Loses(900), OldData)])), 1);
+    assert_eq!([900, 60].map(|writes| code(&night(vec![always(Loses(writes), OldData)]))), [1, 1]);
+}
+
+#[test]
+fn fail_fast_waits_until_a_failed_upgrade_has_run_on_the_baseline() {
+    let night = |old: Vec<Flaw>, build: Vec<Flaw>| {
+        Night { baseline: Some(old), build, budget: AMPLE, fail_fast: true, ..Night::default() }.run().summary
+    };
+    assert_eq!(code(&night(vec![always(Loses(20), LastStop)], Vec::new())), 0);
+
+    let failed = night(Vec::new(), vec![always(Loses(20), OldData)]);
+    assert!(code(&failed) == 1 && failed.runs.len() < 8, "{}", failed.runs.len());
+}
+
+#[test]
+fn far_larger_bug_without_an_entry_is_no_old_one() {
+    let change = Worsens(always(Loses(900), Fault("pause")), always(Loses(2), Fault("pause")));
+    assert!(
+        answer(&release(change, None, AMPLE, 1).summary).starts_with("answer: do not release: 1 regression")
+    );
+}
+
+#[test]
+fn forced_stops_of_one_role_hide_none_of_another() {
+    let stops = always(IgnoresStopSignal, Anywhere);
+    let night =
+        Night { baseline: Some(vec![stops]), build: vec![stops; 2], budget: AMPLE, ..Night::default() };
+    assert_eq!(code(&night.run().summary), 1);
 }
 
 #[test]
