@@ -238,7 +238,7 @@ mod long {
         // The number of repeats varies with the load of the machine.
         assert_has(
             &summary,
-            &["a regression at the 5 % level", " here, 0 of ", "(new build)", "pairs of runs: latency"],
+            &["a regression at the 1 % level", " here, 0 of ", "(new build)", "pairs of runs: latency"],
         );
     }
 
