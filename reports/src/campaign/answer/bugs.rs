@@ -185,7 +185,7 @@ fn quote(summary: &Summary, age: &SymptomAge) -> Option<String> {
     Some(evidence(&one.sentence()))
 }
 
-/// `a regression at the 5 % level: 4 of 5 here, 0 of 5 on the baseline`.
+/// `a regression at the 1 % level: 5 of 5 here, 0 of 5 on the baseline`.
 pub(in crate::campaign) fn standing(repeats: &Repeats) -> String {
     let standing = match repeats.standing {
         Standing::Regression => format!("a regression at the {LEVEL_PERCENT} % level"),
