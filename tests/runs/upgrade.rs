@@ -250,8 +250,10 @@ mod long {
         let request = "cas = { send = 'POST /{key}', body = '{expected} {new}', mismatch = 409 }";
         dir.write("kv.toml", &format!("{}\n{request}", dir.read("kv.toml")));
 
-        let verdict = dir.judged(RunOutcome::Violation, &format!("{RUN} --faults none --baseline old.py"));
-        assert_eq!(verdict.anomalies[0].kind, "refused-function");
-        assert_has(&verdict.reason, &["`cas`"]);
+        // The baseline gets a quarter of the time. With few successes in it, only the last examination proves the failure.
+        let run = RUN.replace("--time-limit 2s", "--time-limit 10s");
+        let verdict = dir.judged(RunOutcome::Violation, &format!("{run} --faults none --baseline old.py"));
+        let refused = verdict.anomalies.iter().find(|anomaly| anomaly.kind == "refused-function");
+        assert_has(&refused.unwrap_or_else(|| panic!("{}", verdict.reason)).explanation, &["`cas`"]);
     }
 }
