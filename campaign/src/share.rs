@@ -78,7 +78,8 @@ impl Share {
 
     /// Whether more of these requests have failed than of the `earlier` ones. The odds can also rise where half have failed before.
     pub(crate) fn fails_more_than(self, earlier: Self) -> bool {
-        let (new, old) = (self.fraction(), earlier.fraction());
+        let new = self.fraction();
+        let old = earlier.fraction();
         let further = (new - old) * self.total as f64;
 
         new * (1.0 - old) > ODDS_FACTOR * old * (1.0 - new) && new > old + RISE && further > FEW as f64

@@ -186,7 +186,7 @@ impl<'a> Schedule<'a> {
                 }
                 runner.report(runs.add(run, *result));
             }
-            // Nobody misses a retest.
+            // A retest is not in the plan, and is chosen again if it is still needed.
             End::Postponed => self.queue.pending.extend(self.plan.runs.get(run.run as usize - 1)),
             // The same retest would be chosen again.
             End::Abandoned => runs.shares.end_retests(),
