@@ -21,7 +21,7 @@ mod explain;
 mod graph;
 
 pub(crate) use components::components;
-pub(crate) use cyclic_graph::{CyclicGraph, Step, View, short_cycle, short_cycles, shortest_path};
+pub(crate) use cyclic_graph::{CyclicGraph, Step, View, short_cycle, short_cycles, shortest_path, starts_in};
 pub(crate) use explain::{Explain, Link, MicroOp};
 pub(crate) use graph::{Dependencies, Dependency, Edges, Fan, Timeline, bits, by_invocation};
 

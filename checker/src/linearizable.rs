@@ -12,6 +12,7 @@
 //! | first | every value of a queue or a stack has one lifetime | `collections` | 250 operations on one queue |
 //! | first | up to 1,000 operations may be legal in the order of their ends | `numbers` | none, but a set with 10,000 keys takes two thirds of the time |
 //! | all | search for an order of the open operations | `search`, `problem`, `window`, `successors`, `antichain` | all others, such as `kv-c20-n1k-k1-u0-v0` |
+//! | all | a long part is legal if its unknown outcomes took effect soon or never | `horizon` | 100,000 operations on a lock, 2 % of them unknown |
 //! | later | some slice of time is illegal whatever happened before | `time_slices` | one wrong result among 12 clients on one key of `kv` |
 //!
 //! The names are those of `bench/checker.md`; Porcupine, a search without these methods, has no answer there in a minute.
@@ -53,6 +54,7 @@ mod explain;
 mod findings;
 mod freshness;
 mod frontier;
+mod horizon;
 mod known_order;
 mod loss;
 pub(crate) mod noun;

@@ -146,6 +146,8 @@ enum Line {
     Event(TraceEvent),
     Evidence(Evidence),
     Time(Time),
+    /// An event that this pass does not need.
+    Skipped,
 }
 
 /// The wall-clock time of the following lines.
@@ -166,7 +168,7 @@ struct Lines {
 impl Trace {
     /// Passes on the events with their line numbers. An incomplete line is the last one of a killed process;
     /// the next process starts a new line.
-    fn read(&self, visit: &mut dyn FnMut(u64, Line)) -> io::Result<Lines> {
+    fn read(&self, skipped: &[&str], visit: &mut dyn FnMut(u64, Line)) -> io::Result<Lines> {
         let mut lines = Lines::default();
         let mut torn = None;
         for (number, line) in (1..).zip((self.open)()?.split(b'\n')) {
@@ -183,8 +185,17 @@ impl Trace {
                 continue;
             }
 
-            let event = serde_json::from_slice(&line).map(Line::Event);
-            let line = event.or_else(|_| serde_json::from_slice(&line).map(Line::Evidence)).ok();
+            let kind = line.strip_prefix(br#"{"event":""#).unwrap_or_default();
+            let is_among = |kinds: &[&str]| kinds.iter().any(|one| kind.starts_with(one.as_bytes()));
+            if is_among(skipped) {
+                visit(number, Line::Skipped);
+                continue;
+            }
+
+            let event =
+                (!is_among(&["read", "counted"])).then(|| serde_json::from_slice(&line).ok()).flatten();
+            let line =
+                event.map(Line::Event).or_else(|| serde_json::from_slice(&line).ok().map(Line::Evidence));
             if !matches!(line, Some(Line::Event(TraceEvent::Begin { .. }))) {
                 lines.unreadable = lines.unreadable.or(torn);
             }
@@ -252,7 +263,7 @@ pub fn situations(traces: &[Trace]) -> io::Result<BTreeMap<&'static str, u64>> {
     for trace in traces {
         // A process may vote again if it started with data and has not voted yet.
         let (mut log, mut commit, mut may_vote_again) = (Log::default(), 0, false);
-        trace.read(&mut |_, line| {
+        trace.read(&[], &mut |_, line| {
             let Line::Event(event) = line else { return };
             log.follow(&event);
             match event {

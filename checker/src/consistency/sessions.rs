@@ -38,6 +38,7 @@ use rustc_hash::FxHashSet;
 use strum::VariantArray;
 
 use crate::checks::inspection::Proof;
+use crate::cycles::starts_in;
 use crate::meter::Meter;
 use crate::text::{Text, capitalized, count, joined, notes};
 use crate::{Anomaly, Budget, CheckError, CheckOutcome, Extent, Finding, Spec, sequential};
@@ -279,7 +280,7 @@ impl Explainer<'_> {
 
     /// The steps of the shortest cycle that was found.
     fn cycle(&self, cycle: &Cycle) -> Vec<Step> {
-        let paths = cycle.claims.iter().take(MAX_PATHS).filter_map(|at| {
+        let paths = cycle.claims.iter().take(starts_in(cycle.claims.len(), MAX_PATHS)).filter_map(|at| {
             let claim = self.order.claims.all[*at];
             Some((at, claim, self.order.path(claim.target, claim.source)?))
         });

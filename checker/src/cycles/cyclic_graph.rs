@@ -143,6 +143,12 @@ pub(crate) fn shortest_path<N: Copy + Eq + Hash, E: Copy, I: Iterator<Item = (E,
     Some(path(&reached_by, from, to).map(|(_, edge)| edge).collect())
 }
 
+/// From how many nodes a short cycle is searched. Each search may visit all of a graph, so a large one gets fewer, but at least one.
+pub(crate) fn starts_in(nodes: usize, most: usize) -> usize {
+    const VISITS: usize = 100_000;
+    (VISITS / nodes.max(1)).clamp(1, most)
+}
+
 /// The nodes and edges of a path, given the node and the edge by which a search reached each node.
 fn path<N: Copy + Eq + Hash, E: Copy>(by: &FxHashMap<N, (N, E)>, from: N, to: N) -> Rev<IntoIter<(N, E)>> {
     let backwards = successors(Some(by[&to]), |(node, _)| (*node != from).then(|| by[node]));

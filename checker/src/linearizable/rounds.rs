@@ -8,7 +8,7 @@ use super::object::Shortcut;
 use super::partition::{IllegalPart, Partition};
 use super::problem::Problem;
 use super::search::{Answer, search};
-use super::{NAME, time_slices};
+use super::{NAME, horizon, time_slices};
 use crate::meter::{Limit, Meter, Poller};
 use crate::parallel::{in_parallel, threads_for};
 
@@ -107,7 +107,7 @@ pub(super) fn decide<'a>(
     results
 }
 
-/// Tries a shortcut and a guess in round 0, then searches from the beginning, and in later rounds slice by slice.
+/// Tries a shortcut and a guess in round 0, then searches from the beginning, also within horizons, and in later rounds slice by slice.
 fn illegal_part(
     object: &dyn Numbered,
     operations: &Operations,
@@ -137,11 +137,19 @@ fn illegal_part(
         }
     }
 
+    // Most partitions need no horizon. One that the first search has not decided gets it before any further search.
+    let within_horizon =
+        |meter: &mut Meter| horizon::are_legal(object, &calls, round, share(calls.len(), round + 1), meter);
+    if round > 0 && within_horizon(meter)? {
+        return Ok(None);
+    }
+
     let problem = Problem::new(object, &calls);
     let width = match search(&problem, object.initial(), share(calls.len(), round), meter) {
         Ok(Answer::Legal) => return Ok(None),
         Ok(Answer::Illegal { call }) => return Ok(Some(IllegalPart::until(&calls[call]))),
         Err(Limit::Steps) if round > 0 => MIN_SLICE.max(problem.slots),
+        Err(Limit::Steps) if within_horizon(meter)? => return Ok(None),
         Err(limit) => return Err(limit),
     };
     drop(problem);

@@ -3,6 +3,7 @@
 mod agreement;
 mod borderline;
 mod cores;
+mod growth;
 mod hints;
 mod large;
 mod locks;

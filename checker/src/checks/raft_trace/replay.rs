@@ -48,10 +48,10 @@ impl Judge {
         let mut read = Vec::new();
         for (position, trace) in traces.iter().enumerate() {
             let mut node = NodeState::of(position, trace);
-            read.push(trace.read(&mut |number, line| {
+            read.push(trace.read(&[], &mut |number, line| {
                 node.advance(number, &line);
                 match line {
-                    Line::Time(_) => {}
+                    Line::Time(_) | Line::Skipped => {}
                     Line::Event(event) => {
                         judge.take(&mut node, &event);
                         node.promises.update(node.held, node.step);
@@ -67,14 +67,17 @@ impl Judge {
         // All commits must be known before the leaders can be checked.
         for (position, trace) in traces.iter().enumerate() {
             let mut node = NodeState::of(position, trace);
-            trace.read(&mut |number, line| {
-                node.advance(number, &line);
-                let Line::Event(event) = line else { return };
-                node.log.follow(&event);
-                if let TraceEvent::Lead { term } = event {
-                    judge.check_leader(&node, term);
-                }
-            })?;
+            trace.read(
+                &["acknowledged", "applied", "commit", "counted", "durable", "read"],
+                &mut |number, line| {
+                    node.advance(number, &line);
+                    let Line::Event(event) = line else { return };
+                    node.log.follow(&event);
+                    if let TraceEvent::Lead { term } = event {
+                        judge.check_leader(&node, term);
+                    }
+                },
+            )?;
         }
         // A candidate that learns of another leader may forget its own vote: it did not elect a leader, and a second
         // leader would need another node that voted for both.
@@ -428,6 +431,7 @@ impl NodeState {
             Line::Event(event) => self.step.follow(event, self.term),
             Line::Evidence(_) => self.step.term = Some(self.term),
             Line::Time(time) => self.step.wall_ms = Some(time.ts_ms),
+            Line::Skipped => {}
         }
     }
 

@@ -14,7 +14,7 @@ use rustc_hash::FxHashMap;
 
 use super::access::{Access, Accesses, KeyAccesses};
 use super::{Place, Prefix, Problem};
-use crate::cycles::shortest_path;
+use crate::cycles::{shortest_path, starts_in};
 use crate::meter::{Limit, Meter, Poller};
 
 /// The maximum number of nodes from which short cycles are searched.
@@ -303,7 +303,11 @@ impl Saturation {
 
     /// A cycle, if there is one; a short one if there is time.
     pub(super) fn cycle(&self, meter: &Meter) -> Option<Vec<Edge>> {
-        let starts = self.unordered.iter().take(MAX_STARTS).take_while(|_| meter.check_time().is_ok());
+        let starts = self
+            .unordered
+            .iter()
+            .take(starts_in(self.unordered.len(), MAX_STARTS))
+            .take_while(|_| meter.check_time().is_ok());
         let cycles = starts.filter_map(|node| self.path(*node, *node, u32::MAX));
         cycles.min_by_key(Vec::len).or_else(|| self.any_cycle())
     }

@@ -30,6 +30,23 @@ impl Object for MutexObject {
         Ok((op, ret))
     }
 
+    /// Two changes of unknown outcome in a row cancel each other, apart from using up a token. So an order needs at most one before each other
+    /// call, and the earliest ones can stand in for all.
+    fn simplify(&self, calls: &mut Vec<CallOf<Self>>, _start: &Mutex) {
+        let is_unknown = |call: &CallOf<Self>| call.ret.is_none() && call.end().is_none();
+        let others = calls.iter().filter(|call| !is_unknown(call)).count();
+
+        for op in [MutexOp::Acquire, MutexOp::Release] {
+            let is_meant = |call: &CallOf<Self>| is_unknown(call) && call.op == op;
+            let mut starts =
+                Vec::from_iter(calls.iter().filter(|call| is_meant(call)).map(|call| call.start));
+            if others < starts.len() {
+                let last = *starts.select_nth_unstable(others).1;
+                calls.retain(|call| !is_meant(call) || call.start <= last);
+            }
+        }
+    }
+
     /// Free and held, without a token: everything that a larger token allows is also allowed by a smaller one.
     /// Acquires of unknown outcome may have used tokens, so the smallest observed token is no lower bound.
     fn any_start(&self, _calls: &[CallOf<Self>]) -> Vec<Mutex> {

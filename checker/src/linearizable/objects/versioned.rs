@@ -2,8 +2,6 @@
 //!
 //! Versions show the order of the writes, so nearly every history is decided by that `known_order`.
 
-use std::collections::BTreeSet;
-
 use history::{Nanos, Operations, ValueId};
 use internal::lists::distinct;
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -88,7 +86,9 @@ impl Object for VersionedObject<'_> {
     }
 
     fn shortcut(&self, calls: &[VersionedCall], _poller: &mut Poller<'_>) -> Option<ShortcutOf<Self>> {
-        decide(calls).or_else(|| decide(&with_guesses(calls)?).filter(|guessed| *guessed == Shortcut::Legal))
+        let guess =
+            |fills_gaps| decide(&with_guesses(calls, fills_gaps)?).filter(|found| *found == Shortcut::Legal);
+        decide(calls).or_else(|| guess(true)).or_else(|| guess(false))
     }
 
     /// A write can be deferred when its value was never read and its version was never replaced. It has none of
@@ -251,30 +251,96 @@ fn decide(calls: &[VersionedCall]) -> Option<Found> {
     })
 }
 
-/// The calls with guessed versions: each version that was replaced but has no known write is assigned to the
-/// earliest operation of unknown outcome that can have written it. Guesses can prove that a history is legal,
-/// never that it is illegal.
+/// The calls with guessed versions for operations of unknown outcome. Guesses can prove that a history is legal, never that it is illegal.
+///
+/// A version needs a write if it was replaced, or if it explains why a compare-and-set with the version before did not match. With
+/// `fills_gaps` that is assumed of every such mismatch, which is right where versions count the writes. Otherwise it is assumed only of those
+/// without another moment.
 ///
 /// The general search does not replace them: `generate --model versioned-register --concurrency 20 --operations 1000 --unknown 2
 /// --seed 3` is undecided after 9 s of it (without optimization).
-fn with_guesses(calls: &[VersionedCall]) -> Option<Vec<VersionedCall>> {
-    let mut known: BTreeSet<u64> = calls.iter().filter_map(new_version).chain([0]).collect();
-    let orphans = distinct(calls.iter().filter_map(replaced).filter(|old| !known.contains(old)));
+fn with_guesses(calls: &[VersionedCall], fills_gaps: bool) -> Option<Vec<VersionedCall>> {
+    let known: FxHashSet<u64> = calls.iter().filter_map(new_version).chain([0]).collect();
+    let replaced: FxHashSet<u64> = calls.iter().filter_map(replaced).collect();
+    let versions = timed_versions(calls, distinct(known.union(&replaced).copied()))?;
+
+    let mut mismatches: FxHashMap<u64, Vec<&VersionedCall>> = FxHashMap::default();
+    calls
+        .iter()
+        .filter_map(mismatched)
+        .for_each(|(version, call)| mismatches.entry(version).or_default().push(call));
+
+    // The latest moment for the write of each version, and for one after the last.
+    let mut latest = vec![Nanos(u64::MAX); versions.len() + 1];
+    (0..versions.len()).rev().for_each(|at| latest[at] = latest[at + 1].min(versions[at].latest));
+
+    let mut unknown = Unknown::of(calls);
     let mut guessed = calls.to_vec();
-    let is_free = |call: &VersionedCall| written(call).is_some() && call.ret.is_none();
-    let mut free: Vec<usize> = (0..calls.len()).filter(|at| is_free(&calls[*at])).collect();
-    free.sort_by_key(|at| calls[*at].start);
-    for orphan in orphans {
-        let before = *known.range(..orphan).next_back()?;
-        let fits = |at: &usize| match calls[*at].op {
-            VersionedOp::Cas { expected, .. } => expected == before,
-            _ => true,
-        };
-        let taken = free.remove(free.iter().position(fits)?);
-        guessed[taken].ret = Some(VersionedRet::Written(orphan));
-        known.insert(orphan);
+    let mut before = 0;
+    for (at, TimedVersion { number, .. }) in versions.iter().enumerate() {
+        let first_end = |version| mismatches.get(&version)?.iter().map(|call| call.end_or_never()).min();
+        if !known.contains(number) {
+            let writer =
+                unknown.take(before, first_end(before).map_or(latest[at], |end| end.min(latest[at])));
+            guessed[writer.or_else(|| unknown.take(before, latest[at]))?].ret =
+                Some(VersionedRet::Written(*number));
+        }
+        before = *number;
+
+        let lacks_place = |call: &&VersionedCall| fills_gaps || !has_place(&versions, at, call);
+        let is_wanted = mismatches.get(number).is_some_and(|calls| calls.iter().any(lacks_place));
+        let next = versions.get(at + 1).map_or(u64::MAX, |next| next.number);
+        while is_wanted
+            && !replaced.contains(number)
+            && before < next - 1
+            && let Some(end) = first_end(before)
+            && let Some(writer) =
+                unknown.take(before, latest[at + 1].min(end)).or_else(|| unknown.take(before, latest[at + 1]))
+        {
+            before += 1;
+            guessed[writer].ret = Some(VersionedRet::Written(before));
+        }
     }
     Some(guessed)
+}
+
+/// The operations of unknown outcome that have no version yet, with their starts.
+#[derive(Default)]
+struct Unknown {
+    /// By the expected version, or `None` for writes. The earliest is last.
+    all: FxHashMap<Option<u64>, Vec<(Nanos, usize)>>,
+}
+
+impl Unknown {
+    fn of(calls: &[VersionedCall]) -> Self {
+        let mut unknown = Self::default();
+        for (at, call) in
+            calls.iter().enumerate().filter(|(_, call)| written(call).is_some() && call.ret.is_none())
+        {
+            let expected =
+                if let VersionedOp::Cas { expected, .. } = call.op { Some(expected) } else { None };
+            unknown.all.entry(expected).or_default().push((call.start, at));
+        }
+        for calls in unknown.all.values_mut() {
+            calls.sort();
+            calls.reverse();
+        }
+        unknown
+    }
+
+    /// One that can replace a version by a moment. A compare-and-set comes first, because it is of no other use.
+    fn take(&mut self, version: u64, by: Nanos) -> Option<usize> {
+        let earliest = |expected| self.all.get_mut(&expected)?.pop_if(|(start, _)| *start <= by);
+        Some([Some(version), None].into_iter().find_map(earliest)?.1)
+    }
+}
+
+/// The version that a compare-and-set has expected in vain.
+fn mismatched(call: &VersionedCall) -> Option<(u64, &VersionedCall)> {
+    match (call.op, call.ret?) {
+        (VersionedOp::Cas { expected, .. }, VersionedRet::Mismatched) => Some((expected, call)),
+        _ => None,
+    }
 }
 
 /// Finds a compare-and-set whose expected version was not the one directly before its own.
@@ -336,13 +402,10 @@ struct TimedVersion {
 /// undecided after 9 s of it (without optimization), and decided here in 50 ms.
 fn mismatches_have_places(calls: &[VersionedCall], written: Vec<u64>) -> Option<bool> {
     let mut versions = timed_versions(calls, written)?;
-    let expected = |call: &VersionedCall| {
-        let (VersionedOp::Cas { expected, .. }, VersionedRet::Mismatched) = (call.op, call.ret?) else {
-            return None;
-        };
-        versions.binary_search_by_key(&expected, |version| version.number).ok()
+    let place = |(expected, call)| {
+        Some((versions.binary_search_by_key(&expected, |version| version.number).ok()?, call))
     };
-    let mut mismatches: Vec<_> = calls.iter().filter_map(|call| Some((expected(call)?, call))).collect();
+    let mut mismatches: Vec<_> = calls.iter().filter_map(mismatched).filter_map(place).collect();
     loop {
         let (mut moved, mut stuck) = (false, false);
         for (at, call) in &mismatches {

@@ -60,6 +60,18 @@ pub(super) fn searched(spec: Spec, history: &Rows) -> [bool; 2] {
     })
 }
 
+/// Whether the search finds an order within a horizon for every partition.
+pub(super) fn is_legal_within(spec: Spec, history: &Rows, horizon: usize) -> bool {
+    let operations = &history.history().operations;
+    let object = object(spec, operations).unwrap();
+    let (object, mut meter) = (&*object.numbered(), Meter::start(&Budget::default()));
+    split(object, operations).unwrap().iter().all(|partition| {
+        let calls = object.simplified(&partition.calls(object, operations), object.initial());
+        let calls = crate::linearizable::horizon::within(&calls, horizon);
+        judge(object, &calls, object.initial(), u64::MAX, &mut meter) == Ok(Answer::Legal)
+    })
+}
+
 /// The results of zones, where they apply, and of the search.
 fn zones_and_search(history: &Rows) -> Vec<(Option<Shortcut<Kind, ()>>, bool)> {
     let operations = &history.history().operations;

@@ -9,7 +9,7 @@ use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
 use serde_json::json;
 
-use super::agreement::searched;
+use super::agreement::{is_legal_within, searched};
 use crate::linearizable::stream::tests::streamed;
 use crate::oracle::is_linearizable;
 use crate::rows::Rows;
@@ -66,6 +66,7 @@ fn agrees(
     prop_assert!(expected || is_corrupt, "what was played is legal");
     prop_assert_eq!(verdict(spec, rows) != CheckOutcome::Violation, expected, "{}: {:#?}", spec, rows);
     prop_assert_eq!(searched(spec, rows), [expected; 2], "{}: {:#?}", spec, rows);
+    prop_assert!(expected || !is_legal_within(spec, rows, steps.len() % 4), "{}: {:#?}", spec, rows);
     // A stream gives the same outcome wherever it is cut.
     let has_result = rows.operations.iter().any(|row| row.outcome == Outcome::Ok);
     let mut rolls = steps.iter().map(|step| step.roll).cycle();

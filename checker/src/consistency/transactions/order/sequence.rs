@@ -14,6 +14,9 @@ use crate::cycles::{Dependencies, Dependency, Order, Step, Timeline};
 /// No relation, or no transaction.
 pub(super) const NONE: u32 = u32::MAX;
 
+/// In the order of invocations, a read rarely comes more than so many transactions before its write.
+const NEAR: u64 = 64;
+
 /// The state of an event after the last search.
 #[derive(Debug, Clone, Copy, Default)]
 struct Mark {
@@ -61,17 +64,22 @@ impl<'a> Sequence<'a> {
         (size_of::<Mark>() + 4 * size_of::<u32>()) << model.shift()
     }
 
-    /// Starts with the order of invocations.
+    /// Starts with the order of invocations, unless that says nothing.
     pub(super) fn new(model: Model, facts: &'a Facts) -> Self {
         let (shift, timeline) = (model.shift(), &facts.log.timeline);
         let events = timeline.len() << shift;
+
+        let first = first_order(model.order, &facts.known, timeline.len());
+        let order = Vec::from_iter(first.into_iter().flat_map(|one| one << shift..(one + 1) << shift));
+        let mut places = vec![0; events];
+        (0..).zip(&order).for_each(|(place, event)| places[*event as usize] = place);
         Self {
             order: model.order,
             shift,
             timeline,
             known: &facts.known,
-            events: (0..events as u32).collect(),
-            places: (0..events as u32).collect(),
+            events: order,
+            places,
             marks: vec![Mark::default(); events],
             searches: 0,
             reached: Vec::new(),
@@ -244,4 +252,36 @@ impl<'a> Sequence<'a> {
             Dependency::Realtime
         }
     }
+}
+
+/// The transactions in an order that keeps the order of each process, and needs few corrections.
+///
+/// A file without times may list one process after the other, so that each correction would move a large part of it. Then the transactions
+/// come in waves: each has those whose sources and whose predecessor in the process are in earlier ones (Kahn, 1962).
+fn first_order(order: Order, known: &Dependencies<'_>, transactions: usize) -> Vec<u32> {
+    let all = 0..transactions as u32;
+    let readers = |writer: u32| known.arrows(writer).iter().map(|reader| reader.node());
+    let backwards =
+        all.clone().flat_map(|writer| readers(writer).map(move |reader| writer.saturating_sub(reader)));
+    if order == Order::Realtime || backwards.map(u64::from).sum::<u64>() <= NEAR * transactions as u64 {
+        return all.collect();
+    }
+
+    let later = |one: u32| readers(one).chain(known.next_of_process(one));
+    let mut waits = vec![0_u32; transactions];
+    all.clone().flat_map(later).for_each(|one| waits[one as usize] += 1);
+
+    let mut waves = Vec::from_iter(all.clone().filter(|one| waits[*one as usize] == 0));
+    let mut done = 0;
+    while let Some(&one) = waves.get(done) {
+        done += 1;
+        for next in later(one) {
+            waits[next as usize] -= 1;
+            waves.extend((waits[next as usize] == 0).then_some(next));
+        }
+    }
+
+    // These are in a cycle, or behind one.
+    waves.extend(all.filter(|one| waits[*one as usize] > 0));
+    waves
 }

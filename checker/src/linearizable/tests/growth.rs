@@ -1,0 +1,41 @@
+//! Long histories with many unknown outcomes need a fixed number of steps for each operation.
+
+use crate::linearizable::horizon;
+use crate::linearizable::object::Shortcut;
+use crate::linearizable::objects::object;
+use crate::linearizable::partition::split;
+use crate::meter::{Meter, Poller};
+use crate::simulation::tests::history;
+use crate::simulation::{SimulatedModel, Simulation};
+use crate::{Budget, Spec};
+
+/// Whether a shortcut or a horizon shows that a generated history is legal, with so many steps for each operation.
+fn is_decided(spec: Spec, unknown_percent: f64, operations: u64, seed: u64, steps: u64) -> bool {
+    let simulation =
+        Simulation { operations, unknown_percent, seed, ..Simulation::new(SimulatedModel::Of(spec)) };
+    let recorded = &history(&simulation).0.operations;
+    let object = object(spec, recorded).unwrap();
+    let (object, mut meter) = (&*object.numbered(), Meter::start(&Budget::default()));
+
+    split(object, recorded).unwrap().iter().all(|partition| {
+        match object.prepare(recorded, &partition.positions, Some(&mut Poller::new(&meter))) {
+            Ok(prepared) => {
+                horizon::are_legal(object, &prepared.calls, 0, steps * operations, &mut meter).unwrap()
+            }
+            Err(shortcut) => shortcut == Shortcut::Legal,
+        }
+    })
+}
+
+#[test]
+fn lock_and_strings_are_legal_within_a_horizon() {
+    assert!(is_decided(Spec::Mutex, 2.0, 50_000, 3, 64));
+    assert!(is_decided(Spec::Kv, 5.0, 10_000, 3, 4096));
+}
+
+#[test]
+fn guessed_versions_need_no_search() {
+    for seed in 0..8 {
+        assert!(is_decided(Spec::VersionedRegister, 10.0, 20_000, seed, 0), "{seed}");
+    }
+}
