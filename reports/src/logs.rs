@@ -6,6 +6,7 @@
 pub(crate) mod excerpt;
 pub(crate) mod mentions;
 pub(crate) mod reader;
+pub(crate) mod sieve;
 pub(crate) mod sources;
 mod timestamp;
 

@@ -81,12 +81,15 @@ impl Terms {
         self.values.iter().chain(&self.keys)
     }
 
+    /// A line [matches](Self::find_in) only if it has one of these.
+    pub(crate) fn necessary(&self) -> impl Iterator<Item = String> {
+        self.keys.iter().chain(self.values.iter().filter(|value| is_long(value))).cloned()
+    }
+
     /// A short key or value, such as `7`, counts only together with the other. Logs are full of numbers, so a number needs more than
     /// to be equal: the key beside it, a word such as `value` before it, many digits, or a line that `is_timely`, which means
     /// written during one of the operations. Without the key, a number with another name, as in `id=1680`, never counts.
     pub(crate) fn find_in(&self, line: &str, is_timely: bool) -> Option<Match> {
-        let is_number = |term: &str| term.parse::<i64>().is_ok();
-        let is_long = |term: &str| term.len() >= if is_number(term) { MIN_DIGITS } else { MIN_CHARACTERS };
         let is_meant = |term: &str, words: &[&str]| {
             positions(line, term).any(|at| {
                 let before = &line[..at];
@@ -155,6 +158,14 @@ impl Terms {
         let (before, rest) = text.split_at(at);
         abridged(before, limit / 2) + &abridged(rest, limit)
     }
+}
+
+fn is_number(term: &str) -> bool {
+    term.parse::<i64>().is_ok()
+}
+
+fn is_long(term: &str) -> bool {
+    term.len() >= if is_number(term) { MIN_DIGITS } else { MIN_CHARACTERS }
 }
 
 /// Whether the text before a number ends with one of [`COUNTERS`], as in `last_index=`.

@@ -14,6 +14,7 @@ use crate::evidence::RADIUS;
 use crate::load::Run;
 use crate::logs::distance;
 use crate::logs::reader::{Line, Reader};
+use crate::logs::sieve::Sought;
 use crate::text::{joined, shortened};
 
 /// How many lines of the server are chosen.
@@ -30,6 +31,8 @@ const MAX_CANDIDATES: usize = 500;
 const DELAY: Nanos = Nanos::from_millis(100);
 
 const ALARMING_LEVELS: [&str; 6] = ["warn", "warning", "error", "critical", "fatal", "panic"];
+/// What a line with such a level contains, also if that is abbreviated.
+const ALARMING_STEMS: [&str; 7] = ["warn", "wrn", "err", "crit", "fatal", "ftl", "panic"];
 
 /// Lower is better: the node of the failure, the [`Concern`], and the distance from a moment. Of equals the later line is better.
 type Rank = (bool, Concern, Nanos, Reverse<usize>);
@@ -59,6 +62,7 @@ pub(super) fn add_lines(dir: &RunPaths, run: &Run, failures: &mut [Failure]) {
         return;
     };
 
+    let sought = Sought { moments: moments.concat(), stems: &ALARMING_STEMS, ..Sought::default() };
     let mut candidates = Vec::from_iter(failures.iter().map(|_| Vec::new()));
     for file in &run.sources.logs {
         let name = file.name(dir);
@@ -68,7 +72,11 @@ pub(super) fn add_lines(dir: &RunPaths, run: &Run, failures: &mut [Failure]) {
         let migrations = Vec::from_iter(failures.iter().map(of_file));
 
         let mut best = vec![BTreeMap::new(); failures.len()];
-        for line in Reader::open(run.log_context(), file).take_while(|line| line.time <= last + DELAY) {
+        let reader = match migrations.iter().any(Option::is_some) {
+            true => Reader::open(run.log_context(), file),
+            false => Reader::open_for(run.log_context(), file, &sought),
+        };
+        for line in reader.take_while(|line| line.time <= last + DELAY) {
             for (position, best) in best.iter_mut().enumerate() {
                 let (rank, time, limit) = match migrations[position] {
                     Some(migration) => {

@@ -7,6 +7,7 @@ use history::Nanos;
 use internal::lists::Order;
 
 use super::reader::{Context, Line, Reader};
+use super::sieve::Sought;
 use super::{Log, distance};
 use crate::evidence::terms::{Match, Terms};
 use crate::evidence::{Evidence, RADIUS, end};
@@ -80,16 +81,22 @@ pub(super) struct Excerpt {
 pub(crate) fn read(logs: &[Log], run: Context<'_>, interests: &[Interest]) {
     let Some(last) = interests.iter().map(|interest| interest.to + RADIUS).max() else { return };
 
+    let mut sought = Sought::default();
+    for Interest { from, to, mentions, .. } in interests {
+        sought.moments.extend([from, to].into_iter().chain(mentions.iter().map(|(_, best)| best)));
+        sought.words.extend(mentions.iter().flat_map(|(terms, _)| terms.necessary()));
+    }
+
     for (log, file) in logs.iter().zip(&run.sources.logs) {
         log.excerpt.get_or_init(|| {
-            let mut reader = Reader::open(run, file);
+            let mut reader = Reader::open_for(run, file, &sought);
             let (mut lines, has_dropped) =
                 best(reader.by_ref().take_while(|line| line.time <= last), interests);
             for text in lines.iter_mut().flat_map(|line| [&mut line.level, &mut line.text]) {
                 (run.sources.redact)(text);
             }
 
-            let is_partial = has_dropped || reader.error.is_some();
+            let is_partial = has_dropped || reader.skips_lines() || reader.error.is_some();
             Excerpt { lines, lacks_timestamps: reader.lacks_timestamps(), is_partial }
         });
     }

@@ -11,6 +11,7 @@ use std::io::{self, BufRead, BufReader, Read};
 
 use history::{Nanos, RunEvent, open_input};
 
+use super::sieve::{BLOCK_BYTES, MANY_LINES, Sieve, Sought};
 use super::sources::{LogFile, Sources};
 use super::{TimedLine, timed_line};
 use crate::faults::Fault;
@@ -72,6 +73,7 @@ struct Lifetime {
 pub(crate) struct Reader<'a> {
     run: Context<'a>,
     input: Box<dyn BufRead>,
+    sieve: Option<Sieve>,
     pub(crate) error: Option<String>,
     /// The first one wrote the lines of `unplaced`.
     lifetimes: VecDeque<Lifetime>,
@@ -91,7 +93,7 @@ impl<'a> Reader<'a> {
             open_input(&file.path).map_err(|error| error.to_string())
         } else {
             let opened = File::open(&file.path).map_err(|error| error.to_string());
-            opened.map(|file| Box::new(BufReader::new(file)) as Box<dyn BufRead>)
+            opened.map(|file| Box::new(BufReader::with_capacity(BLOCK_BYTES, file)) as Box<dyn BufRead>)
         };
 
         let faults = run.faults.iter().filter(|fault| fault.nodes.contains(&file.node));
@@ -101,6 +103,7 @@ impl<'a> Reader<'a> {
             run,
             error: input.as_ref().err().cloned(),
             input: input.unwrap_or_else(|_| Box::new(io::empty())),
+            sieve: None,
             lifetimes: lifetimes(run, file),
             clock_faults: clock_faults.filter_map(|fault| fault.window).collect(),
             arrivals: &file.arrivals,
@@ -112,8 +115,34 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Of a long log it has only the lines that an excerpt may need, and a few others.
+    pub(crate) fn open_for(run: Context<'a>, file: &'a LogFile, sought: &Sought) -> Self {
+        let mut sampled = Self::open(run, file).through(Some(Sieve::default()), usize::MAX);
+        let sample = Vec::from_iter(sampled.by_ref().map(|line| (line.number, line.time)));
+
+        let lines = sampled.lines_read;
+        Self::open(run, file)
+            .through((lines > MANY_LINES).then(|| Sieve::new(sought, &sample)).flatten(), lines)
+    }
+
+    /// The last lines of each process are kept, because they can be the message of its crash.
+    fn through(self, mut sieve: Option<Sieve>, lines: usize) -> Self {
+        for last in self.lifetimes.iter().map(|lifetime| lifetime.last_line.min(lines)) {
+            sieve.iter_mut().for_each(|sieve| sieve.keep(last.saturating_sub(CRASH_LINES)..=last));
+        }
+        Self { sieve, ..self }
+    }
+
+    pub(crate) fn skips_lines(&self) -> bool {
+        self.sieve.is_some()
+    }
+
     /// The next line of the file; `None` at its end.
     fn read_line(&mut self, bytes: &mut Vec<u8>) -> io::Result<Option<String>> {
+        if let Some(sieve) = &self.sieve {
+            self.lines_read += sieve.skip(&mut self.input, self.lines_read + 1)?;
+        }
+
         bytes.clear();
         if self.input.by_ref().take(LINE_BYTES as u64).read_until(b'\n', bytes)? == 0 {
             return Ok(None);

@@ -19,6 +19,7 @@ use crate::ReportError;
 use crate::evidence::terms::{Match, Terms};
 use crate::evidence::{Evidence, RADIUS};
 use crate::logs::distance;
+use crate::logs::sieve::Sought;
 use crate::text::clip;
 
 const MAX_LOG_LINES: usize = 20;
@@ -181,6 +182,12 @@ impl<'a> Focus<'a> {
         records.push((self.seen, Record::event(&[], kind, clip(text, EXPLANATION_CHARACTERS))));
         records.sort_by_key(|(time, _)| time.0);
         records
+    }
+
+    /// What the [best lines](Self::best_lines) are near to, or contain.
+    pub(super) fn sought(&self) -> Sought {
+        let moments = self.moments.iter().flat_map(|(from, to)| [*from, *to]).chain([self.seen]);
+        Sought { moments: moments.collect(), words: self.terms.necessary().collect(), stems: &PROBLEM_WORDS }
     }
 
     /// The best of some log lines, in their order.

@@ -40,7 +40,10 @@ impl<'a> NodeLog<'a> {
                 file,
                 name: file.name(&run.dir),
                 selection,
-                reader: Reader::open(context, file),
+                reader: match &selection.focus {
+                    Some(focus) => Reader::open_for(context, file, &focus.sought()),
+                    None => Reader::open(context, file),
+                },
             })
             .collect()
     }
