@@ -8,10 +8,11 @@ use internal::lists::Order;
 use jiff::civil::Date;
 use serde::{Deserialize, Serialize};
 
+use super::by_cell::{ByCell, Tested};
 use super::detection::Detector;
 use super::outline::may_be;
 use super::past::{REMEMBERED_DAYS, is_within};
-use super::plan::{Earlier, PlanHeader, PlannedRun, RunResult};
+use super::plan::{Earlier, PlanHeader, PlannedRun};
 use super::rate::Rate;
 use super::seeds::OtherSeeds;
 use super::share::Share;
@@ -21,6 +22,7 @@ use std::collections::BTreeMap;
 
 use internal::is_zero;
 use judge::build::{Build, Change, OTHER_OPTIONS};
+use judge::run_health::NOT_STARTED;
 use judge::text::{commit, plural, prefixed, share};
 
 /// The chance that a bug is ever called fixed without a repair.
@@ -182,7 +184,7 @@ impl Bug {
     }
 
     pub fn has(&self, one: &RunSymptom<'_>) -> bool {
-        self.target == one.cell().target && self.symptoms.contains(&one.symptom)
+        self.symptoms.contains(&one.symptom) && self.target == one.cell().target
     }
 
     /// Whether it has the symptom, or an outline of it.
@@ -253,7 +255,7 @@ impl Bug {
     }
 
     /// Adds a campaign that had it. `found` has at least one occurrence, the smallest first.
-    pub(super) fn appear(&mut self, plan: &PlanHeader, found: &[&RunSymptom<'_>], runs: &[Row]) {
+    pub(super) fn appear(&mut self, plan: &PlanHeader, found: &[&RunSymptom<'_>], runs: &ByCell<'_>) {
         let mut equals = found.iter().take_while(|one| one.size() == found[0].size());
         let smallest = equals.find(|one| one.cell().name == self.cell).unwrap_or(&found[0]);
 
@@ -299,7 +301,7 @@ impl Bug {
         self.runs += failed + self.passed + self.passing(runs).len() as u32;
 
         // This build has its test, whatever the runner shows of that.
-        let unproven = self.own(runs).filter(|row| row.is_green() && self.absence_in(row).is_some());
+        let unproven = self.unclean(runs).filter(|row| row.is_green() && self.absence_in(row).is_some());
         self.runs += unproven.filter(|row| !self.is_shown_by(plan, row)).count() as u32;
 
         self.nights += u32::from(self.nights == 0 || self.last != plan.date);
@@ -313,7 +315,7 @@ impl Bug {
     }
 
     /// Adds a campaign that did not have it.
-    pub(super) fn miss(&mut self, plan: &PlanHeader, runs: &[Row]) {
+    pub(super) fn miss(&mut self, plan: &PlanHeader, runs: &ByCell<'_>) {
         let passing = self.passing(runs);
         self.is_gone |= !passing.is_empty();
         self.retests += u32::from(!passing.is_empty());
@@ -341,7 +343,7 @@ impl Bug {
         self.update_state(plan, runs);
     }
 
-    pub(super) fn update_state(&mut self, plan: &PlanHeader, runs: &[Row]) {
+    pub(super) fn update_state(&mut self, plan: &PlanHeader, runs: &ByCell<'_>) {
         let (state, since) = self.evidence(plan, runs);
         let is_closed = matches!(state, Gone::Fixed | Gone::Flaky | Gone::Dropped);
 
@@ -354,17 +356,17 @@ impl Bug {
         self.remark = format!("before: {before}{other_faults}{since}");
     }
 
-    fn evidence(&self, plan: &PlanHeader, runs: &[Row]) -> (Gone, String) {
+    fn evidence(&self, plan: &PlanHeader, runs: &ByCell<'_>) -> (Gone, String) {
         let passed = plural(self.passed as usize, "run");
         match self.change(plan, &self.passing(runs)) {
             _ if self.fixed.is_some() => {
                 (Gone::Fixed, format!("; since then {passed} of other builds passed"))
             }
-            None if let Some(absence) = self.absence_in_all(runs) => {
+            None if let Some(absence) = self.absence_in_all(runs.rows) => {
                 let is_recent = is_within(self.last, REMEMBERED_DAYS, plan.date);
                 (if is_recent { Gone::NotRetested } else { Gone::Dropped }, format!("; {absence}"))
             }
-            None => match self.own(runs).map(|row| row.status).min() {
+            None => match runs.of_bug(self).map(|one| one.row.status).min() {
                 None => (Gone::Dropped, "; this campaign does not have its combination".to_owned()),
                 Some(Status::Failed | Status::Known) => {
                     (Gone::NotRetested, "; its run failed in another way".to_owned())
@@ -403,39 +405,45 @@ impl Bug {
         }
     }
 
-    fn own<'a>(&self, runs: &'a [Row]) -> impl Iterator<Item = &'a Row> {
-        runs.iter().filter(|row| self.is_tested_by(&row.planned))
+    fn unclean<'a>(&self, runs: &ByCell<'a>) -> impl Iterator<Item = &'a Row> {
+        runs.of_bug(self).filter(|one| !one.is_clean).map(|one| one.row)
     }
 
     /// The runs that show that it does not always appear. Another failure beside it may stay for months.
-    fn passing<'a>(&self, runs: &'a [Row]) -> Vec<&'a Row> {
+    fn passing<'a>(&self, runs: &ByCell<'a>) -> Vec<&'a Row> {
         // The bug may be behind a doubt of its kind, and the other runs do not make up for that.
-        let mut doubts = self.own(runs).flat_map(|row| &row.result).flat_map(|result| &result.doubts);
+        let mut doubts = self.unclean(runs).flat_map(|row| &row.result).flat_map(|result| &result.doubts);
         if doubts.any(|doubt| self.has_kind(&doubt.symptom.kind)) {
             return Vec::new();
         }
 
         // Other seeds may never reach it. They run without its own seed if that belongs to a shard that is missing.
-        let repeats = Vec::from_iter(runs.iter().filter(|row| self.is_repeated_by(&row.planned)));
+        let repeats = Vec::from_iter(
+            runs.repeats.iter().map(|one| one.row).filter(|row| self.is_repeated_by(&row.planned)),
+        );
         if !repeats.is_empty() && repeats.iter().all(|row| row.result.is_none()) {
             return Vec::new();
         }
 
-        self.own(runs).filter(|row| self.is_passed_by(row)).collect()
+        // Whether a clean run has started depends on the run.
+        let is_plain = !self.has_kind(NOT_STARTED);
+        let passed = runs.of_bug(self).filter(|one| is_plain && one.is_clean || self.is_absent_from(one));
+        passed.map(|one| one.row).collect()
     }
 
     /// Whether a run could have shown it, and did not.
     pub fn is_passed_by(&self, row: &Row) -> bool {
-        let kinds = internal::lists::distinct(self.symptoms.iter().map(|symptom| &symptom.kind));
-        let mut seen =
-            row.result.iter().filter(|_| row.status != Status::Passed).flat_map(RunResult::symptoms);
-        self.absence_in(row).is_none()
-            && kinds.iter().all(|kind| row.could_show(kind))
-            && !seen.any(|symptom| self.covers(&symptom))
+        self.is_absent_from(&Tested::of(row))
+    }
+
+    fn is_absent_from(&self, run: &Tested<'_>) -> bool {
+        self.absence_in(run.row).is_none()
+            && self.symptoms.iter().all(|symptom| run.row.could_show(&symptom.kind))
+            && !run.symptoms().iter().any(|symptom| self.covers(symptom))
     }
 
     /// How many more runs of the build of this campaign have to pass, before it counts as fixed or flaky.
-    pub(super) fn passes_left(&self, plan: &PlanHeader, runs: &[Row]) -> u32 {
+    pub(super) fn passes_left(&self, plan: &PlanHeader, runs: &ByCell<'_>) -> u32 {
         match self.change(plan, &self.passing(runs)) {
             Some(Change::Build) => self.passes_needed().saturating_sub(self.passed),
             Some(Change::Nothing) => self.seeds_until_flaky(),

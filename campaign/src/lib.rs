@@ -10,6 +10,7 @@ mod age;
 mod baseline;
 mod budget;
 mod bug;
+mod by_cell;
 mod crash_time;
 mod decision;
 mod detection;

@@ -30,24 +30,31 @@ fn likeness(recorded: &Symptom, symptom: &Symptom) -> Option<Likeness> {
         return None;
     }
 
-    let own = match symptom.kind.split_once(':') {
-        _ if recorded.kind == symptom.kind => words(&symptom.name),
+    let own: &str = match symptom.kind.split_once(':') {
+        _ if recorded.kind == symptom.kind => &symptom.name,
         Some((FAILED, message)) if message.contains('#') && covers(FAILED, &recorded.kind) => {
-            words(beginning(without_hash(message)))
+            beginning(without_hash(message))
         }
         _ => return None,
     };
 
     // An outline can have more words, such as the value of a key. That of a name can also lack some, such as the file of a test.
-    let fits = |outline: &BTreeSet<&str>| {
-        !own.is_empty() && own.is_subset(outline) || recorded.kind == symptom.kind && outline.is_subset(&own)
+    let fits = |outline: &&String| {
+        has_words_of(outline, own) && words(own).next().is_some()
+            || recorded.kind == symptom.kind && has_words_of(own, outline)
     };
-    let measured = |outline: BTreeSet<&str>| {
+    let measured = |outline: &String| {
+        let [outline, own] = [outline.as_str(), own].map(|text| BTreeSet::from_iter(words(text)));
         let shared = outline.intersection(&own).count();
         let others = outline.symmetric_difference(&own).count();
         (false, recorded.title == symptom.title, shared, Reverse(others))
     };
-    recorded.outline.iter().map(|text| words(text)).filter(fits).map(measured).max()
+    recorded.outline.iter().filter(fits).map(measured).max()
+}
+
+/// Each symptom of a night meets each of its bugs here, so this allocates nothing.
+fn has_words_of(text: &str, other: &str) -> bool {
+    words(other).rev().all(|word| text.contains(word) && words(text).any(|own| own == word))
 }
 
 /// The kind of an assertion has its message, with `#` for keys and ids. A long one is cut, and with the ids it was cut earlier.
@@ -57,8 +64,8 @@ fn beginning(message: &str) -> &str {
 }
 
 /// Single letters are left out, because they are the rests of units and of names such as `n1`.
-fn words(text: &str) -> BTreeSet<&str> {
-    text.split(|c: char| !c.is_alphabetic()).filter(|word| word.len() > 1).collect()
+fn words(text: &str) -> impl DoubleEndedIterator<Item = &str> {
+    text.split(|c: char| !c.is_alphabetic()).filter(|word| word.len() > 1)
 }
 
 /// The kind of an assertion ends with a hash if its message is long or has punctuation.

@@ -16,6 +16,7 @@ use judge::run_health::{NOT_RECOVERED, NOT_STARTED};
 use serde::{Deserialize, Serialize};
 
 use super::bug::{Bug, Gone, Pass};
+use super::by_cell::ByCell;
 use super::crash_time::CrashTime;
 use super::outline::may_be;
 use super::plan::{PlanHeader, PlannedRun};
@@ -73,12 +74,13 @@ impl Past {
         past.assign(plan, &found);
         past.bugs = past.bugs.into_iter().flat_map(|part| part.split(&found, runs)).collect();
 
+        let by_cell = ByCell::of(runs);
         for bug in &mut past.bugs {
             let own = Vec::from_iter(found.iter().filter(|one| bug.has(one)));
             if own.is_empty() {
-                bug.miss(plan, runs);
+                bug.miss(plan, &by_cell);
             } else {
-                bug.appear(plan, &own, runs);
+                bug.appear(plan, &own, &by_cell);
             }
             if bug.is_new {
                 bug.remark = plan.past.on_same_build(bug, &own).unwrap_or_default();

@@ -11,6 +11,7 @@ use internal::lists::Order;
 use super::age::SymptomAge;
 use super::baseline::Purpose;
 use super::bug::{Bug, Gone};
+use super::by_cell::ByCell;
 use super::past::Past;
 use super::plan::{PlanHeader, PlannedRun};
 use super::repeats::Repeats;
@@ -191,7 +192,7 @@ impl Bug {
 
                 // A plan that was made for another seed version would repeat one seed, which counts once.
                 let can_count = self.other_seeds.is_none() || row.planned.needs_other_seeds();
-                can_count.then(|| (&row.planned, self.passes_left(plan, ended)))
+                can_count.then(|| (&row.planned, self.passes_left(plan, &ByCell::of(ended))))
             }
             Some(_) => None,
         }

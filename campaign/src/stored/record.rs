@@ -6,6 +6,7 @@ use internal::lists::Order;
 use serde_json::Value;
 
 use super::{items, options, symptom};
+use crate::by_cell::ByCell;
 use crate::{Bug, Cell, Past, PlanHeader, Row, Symptom};
 
 /// Cells by the names that they had with the former default workload.
@@ -39,7 +40,7 @@ pub(super) fn convert_of_summary(
     if join_kinds(&mut plan.past, rows) {
         let mut bugs = plan.past.bugs.clone();
         let absent = bugs.iter_mut().filter(|bug| bug.is_gone || bug.last < plan.date);
-        absent.for_each(|bug| bug.update_state(plan, rows));
+        absent.for_each(|bug| bug.update_state(plan, &ByCell::of(rows)));
         plan.past.bugs = bugs;
     }
 }
