@@ -4,7 +4,7 @@
 //! 2. the [deciding runs](deciding_runs);
 //! 3. the default runs on the baseline, retests, the repeats of earlier failures, and the first default run of an exploration;
 //! 4. the other pairs for speed;
-//! 5. for each target a crash test, a run of scenarios and a sweep of sites;
+//! 5. for each target a crash test, a run with varied data, a run of scenarios and a sweep of sites;
 //! 6. the list of an exploration.
 //!
 //! A run for speed has the machine for itself.
@@ -22,9 +22,10 @@ use super::baseline::measures_speed;
 use super::pairs::{self, Urgency};
 use super::plan::CampaignPlan;
 use super::repeats::Repeats;
+use super::timing;
 
 /// The kinds of runs that even a short exploration has beside its default run. A sweep comes last, because it can be short.
-const EVERY_NIGHT: [Approach; 3] = [Approach::Crashes, Approach::Scenarios, Approach::Sites];
+const EVERY_NIGHT: [Approach; 4] = [Approach::Crashes, Approach::Data, Approach::Scenarios, Approach::Sites];
 
 pub(super) struct Queue<'a> {
     plan: &'a PlanHeader,
@@ -41,6 +42,8 @@ pub(super) struct SoFar<'a> {
     /// Those of them that have failed, or are known to fail.
     pub(super) violations: &'a [Row],
     pub(super) running: &'a [PlannedRun],
+    /// The rest of the budget.
+    pub(super) left: Option<Duration>,
 }
 
 impl<'a> Queue<'a> {
@@ -73,7 +76,7 @@ impl<'a> Queue<'a> {
     /// `None` if no run can start before another has ended. `retest` gives the next retest that can start.
     pub(super) fn take(
         &mut self,
-        SoFar { ended, violations, running }: SoFar<'_>,
+        SoFar { ended, violations, running, left }: SoFar<'_>,
         can_start: &dyn Fn(&PlannedRun) -> bool,
         retest: &dyn Fn() -> Option<PlannedRun>,
     ) -> Option<PlannedRun> {
@@ -116,27 +119,38 @@ impl<'a> Queue<'a> {
         let position = match for_speed.filter(|_| !running.iter().any(|run| self.comes_before_speed(run))) {
             Some((_, position)) => running.is_empty().then_some(position),
             None => self
-                .first_of_a_kind(ended, running, &|run| can_start(run) && !repeats.should_wait(run))
+                .first_of_a_kind(ended, running, left, &|run| can_start(run) && !repeats.should_wait(run))
                 .or_else(|| next_of(&|run| !measures_speed(run))),
         };
         self.remove(position)
     }
 
-    /// The position of a run of a kind that [`EVERY_NIGHT`] has, and that its target has not had yet.
+    /// The position of a run of a kind that [`EVERY_NIGHT`] has, and that its target has not had yet. After the crash test, each one leaves
+    /// time for the shortest sweep.
     fn first_of_a_kind(
         &self,
         ended: &[Row],
         running: &[PlannedRun],
+        left: Option<Duration>,
         can_start: &dyn Fn(&PlannedRun) -> bool,
     ) -> Option<usize> {
         let begun = ended.iter().map(|row| &row.planned).chain(running);
         let begun = BTreeSet::from_iter(begun.filter_map(kind_of_every_night));
 
-        (0..EVERY_NIGHT.len()).find_map(|wanted| {
-            let is_first = |kind: (usize, &str)| kind.0 == wanted && !begun.contains(&kind);
-            self.pending
-                .iter()
-                .position(|run| kind_of_every_night(run).is_some_and(is_first) && can_start(run))
+        let is_first = |run: &PlannedRun, wanted: Approach| {
+            kind_of_every_night(run)
+                .is_some_and(|kind| EVERY_NIGHT[kind.0] == wanted && !begun.contains(&kind))
+        };
+
+        // The shortest sweeps are at the end of the plan.
+        let time_of = |run: &PlannedRun| timing::usual(run) + timing::OVERHEAD;
+        let sweep = self.pending.iter().rfind(|run| is_first(run, Approach::Sites) && can_start(run));
+        let before_sweep = left.zip(sweep).map(|(left, sweep)| left.saturating_sub(time_of(sweep)));
+
+        EVERY_NIGHT.into_iter().find_map(|wanted| {
+            let most = before_sweep.filter(|_| ![Approach::Crashes, Approach::Sites].contains(&wanted));
+            let leaves_time = |run: &PlannedRun| most.is_none_or(|most| time_of(run) <= most);
+            self.pending.iter().position(|run| is_first(run, wanted) && leaves_time(run) && can_start(run))
         })
     }
 

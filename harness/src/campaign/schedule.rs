@@ -193,7 +193,7 @@ impl<'a> Schedule<'a> {
                 && left.is_none_or(leaves_time)
         };
 
-        let so_far = SoFar { ended: &runs.rows, violations: &runs.violations, running: &runs.running };
+        let so_far = SoFar { ended: &runs.rows, violations: &runs.violations, running: &runs.running, left };
         self.queue.take(so_far, &can_start, &|| runs.retest(&fits))
     }
 

@@ -99,7 +99,7 @@ impl Simulation {
                 let fits =
                     |run: &PlannedRun| self.budget_s.is_none_or(|end| now_s + self.seconds(run) <= end);
                 let retest = || self.retest(&plan.header, &ended, &running).filter(fits);
-                let so_far = SoFar { ended: &ended, violations: &[], running: &running };
+                let so_far = SoFar { ended: &ended, violations: &[], running: &running, left: None };
                 let Some(run) = queue.take(so_far, &fits, &retest) else { break };
                 running.push(run);
             }

@@ -205,7 +205,7 @@ fn default_run_follows_the_repeat_of_a_bug_even_if_it_is_likely_to_show_it_again
 
     let failed = ended(&second, 1, &[1]).runs;
     let mut queue = Queue::new(&second, second.runs[1..].iter().collect(), Some(budget));
-    let so_far = SoFar { ended: &failed, violations: &failed, running: &[] };
+    let so_far = SoFar { ended: &failed, violations: &failed, running: &[], left: None };
 
     let next = queue.take(so_far, &|_| true, &|| None).unwrap();
     assert_eq!((next.run, step(&next).approach), (2, Approach::Default));
@@ -255,7 +255,7 @@ fn short_night_begins_with_the_four_kinds_whatever_earlier_nights_have_tried() {
     let mut queue = Queue::new(&plan, plan.runs.iter().collect(), None);
     let mut running = Vec::new();
     for _ in 0..4 {
-        let so_far = SoFar { ended: &[], violations: &[], running: &running };
+        let so_far = SoFar { ended: &[], violations: &[], running: &running, left: None };
         running.push(queue.take(so_far, &|_| true, &|| None).unwrap());
     }
 
