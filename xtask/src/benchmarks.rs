@@ -17,7 +17,7 @@ const GO_MODULES: [&str; 2] = ["bench/porcupine", "bench/mistakes"];
 pub(crate) struct Arguments {
     /// A benchmark and its options
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-    arguments: Vec<OsString>,
+    pub(crate) arguments: Vec<OsString>,
 }
 
 pub(crate) fn run(root: &Path, Arguments { arguments }: &Arguments) -> anyhow::Result<()> {

@@ -1,7 +1,7 @@
 //! What takes longer than continuous integration may, or depends on chance: the tests without mutants, without privileges and on
 //! an unprepared machine, the statistical tests and further combinations in `tests/`, the tests of the benchmarks, a million
 //! random histories for each comparison of a checker with an oracle, the simulated disks beside real file systems, larger scopes
-//! of the model checker, all acceptance runs, all systems, the mutants of the day, runs of servers without a bug, documented bugs
+//! of the model checker, all acceptance runs, all systems, the growth of all commands, the mutants of the day, runs of servers without a bug, documented bugs
 //! of released servers, a campaign on Slurm, every scenario, and then pairs of a workload and a fault on our Raft server until
 //! the time is used up. The seed draws their order, and is the day unless it is given, so every night has other pairs.
 
@@ -58,6 +58,14 @@ pub(crate) fn run(root: &Path, options: &Options) -> anyhow::Result<()> {
     })?;
     let work = root.join("target/nightly");
     let shakedown = crate::cargo::build(&work)?;
+    step("growth of all commands", || {
+        benchmarks::run(
+            root,
+            &benchmarks::Arguments {
+                arguments: vec!["growth".into(), "--binary".into(), shakedown.clone().into()],
+            },
+        )
+    })?;
     step("mutants of the day", || detection::of_day(&work, seed))?;
     step("default runs of safe servers", || test_safe_servers(&work))?;
     step("known bugs", || {

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 
-use super::cpu::{cpu_seconds_without_nodes, measure};
+use super::cpu::{cpu_time, measure};
 use super::report::{Bound, Report};
 use super::{output, system, work_folder};
 
@@ -81,9 +81,9 @@ fn xargs_seconds(work: &Path, starts: usize) -> anyhow::Result<f64> {
 
     let mut xargs = Command::new("xargs");
     xargs.arg("-a").arg(arguments).args(["-n", "1", "true"]);
-    let (status, seconds) = cpu_seconds_without_nodes(&mut xargs)?;
+    let (status, time) = cpu_time(&mut xargs)?;
     ensure!(status.success(), "{xargs:?}: {status}");
-    Ok(seconds)
+    Ok(time.own())
 }
 
 /// The peak memory of a run whose commands print so many bytes each.

@@ -1,7 +1,9 @@
-//! `cargo xtask bench cpu`: the CPU time that shakedown itself needs per operation of a run, beside another build.
+//! `cargo xtask bench cpu`: the CPU time that shakedown itself needs in a run, beside another build.
 //!
-//! Both builds run at the same time, so that whatever else the machine does meets both. The time of the main process is
-//! exact. Its helpers, such as the guardian, are sampled, and lose what they do in their last [`SAMPLE_PERIOD`].
+//! The builds take turns. The time of the main process is exact. Its helpers, such as the guardian, are sampled, and lose what they do
+//! in their last [`SAMPLE_PERIOD`].
+
+mod clients;
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -9,7 +11,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use procfs::ProcResult;
@@ -17,22 +19,26 @@ use procfs::process::Process;
 use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use serde::Deserialize;
 
-use super::report::Report;
+use super::report::{Bound, Report};
 use super::work_folder;
 
-const TARGETS: [&str; 2] = ["raft", "etcd"];
-/// Each option is given, because defaults differ between builds.
-const OPTIONS: &str = "--workload mixed --faults kill,pause,partition,idle,black-hole,power@acked \
-                       --nodes 5 --concurrency 15 --rate 800 --time-limit 30s --extend 0";
-const SEEDS: [u64; 3] = [4002, 4003, 4004];
+const RUNS: [&str; 3] = ["run raft", "run etcd", "run raft --rate 1"];
+const SEEDS: [u64; 2] = [4002, 4003];
+const BUILDS: [&str; 2] = ["this build", "peer"];
+
+const MOST_SHARE_PERCENT: f64 = 35.0;
+/// The goals in multiples of the peer's figures, for the peer `32d13dd5`.
+const MOST_WITHOUT_LOAD: f64 = 1.0 / 3.0;
+const LEAST_OPERATIONS: f64 = 2.5;
 
 const SAMPLE_PERIOD: Duration = Duration::from_millis(200);
 /// All processes of nodes have it in their environment.
 const NODE_VARIABLE: &str = "SHAKEDOWN_NODE";
 
-const RUNS: &str = "Runs";
-const RATIOS: &str = "This build over the peer";
-const PER_OPERATION: &str = "CPU time per operation";
+const WHOLE: &str = "Whole runs";
+const CLIENTS: &str = "Operations per CPU second";
+const SHARE: &str = "share";
+const MAIN: &str = "main process";
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -59,12 +65,27 @@ struct Operations {
 
 pub(super) struct Cost {
     pub(super) operations: f64,
-    seconds: f64,
+    time: CpuTime,
+}
+
+/// In seconds.
+pub(super) struct CpuTime {
+    main: f64,
+    helpers: f64,
+    /// With the nodes.
+    all: f64,
+    elapsed: f64,
+}
+
+impl CpuTime {
+    pub(super) fn own(&self) -> f64 {
+        self.main + self.helpers
+    }
 }
 
 impl Cost {
     pub(super) fn per_operation(&self) -> f64 {
-        self.seconds / self.operations
+        self.time.own() / self.operations
     }
 }
 
@@ -79,36 +100,62 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     };
 
     let method = format!(
-        "Both builds run `shakedown run TARGET {OPTIONS}` at the same time, with {} seeds. CPU time is that of all \
-         processes but the nodes, checks and report included. Operations count with any outcome.",
-        SEEDS.len()
+        "The peer is the build `{}`. The share is that of all processes but the nodes, with checks and report. The last table is of the main \
+         process during `run {}`, with one node: Redis without a disk, or the Raft server of this build behind a table of HTTP requests.",
+        peer.file_name().unwrap_or_default().display(),
+        clients::OPTIONS
     );
     let mut report = Report::new("cpu", "CPU time of a run", &method);
+    let store = work.join("cpu");
+    let builds = [(BUILDS[0], &shakedown), (BUILDS[1], &peer)];
 
-    for target in TARGETS {
-        for seed in SEEDS {
-            let line = format!("run {target} {OPTIONS} --seed {seed}");
-            let [ours, theirs] = thread::scope(|scope| {
-                let theirs = scope.spawn(|| measure(&peer, &line, &work.join("cpu-peer")));
-                let ours = measure(&shakedown, &line, &work.join("cpu"));
-                anyhow::Ok([ours?, theirs.join().expect("invariant: measuring does not panic")?])
-            })?;
+    for line in RUNS {
+        for (seed, (build, binary)) in SEEDS.into_iter().flat_map(|seed| builds.map(|build| (seed, build))) {
+            let Cost { operations, time } = measure(binary, &format!("{line} --seed {seed}"), &store)?;
+            let figures = [
+                ("operations", operations, ""),
+                ("length", time.elapsed, "s"),
+                (MAIN, time.main, "s"),
+                ("guardians", time.helpers, "s"),
+                ("nodes", time.all - time.own(), "s"),
+                (SHARE, 100.0 * time.own() / time.all, "%"),
+            ];
+            report.add(WHOLE, &format!("`{line}`, {build}"), &figures);
+        }
+    }
 
-            for (build, cost) in [("this build", &ours), ("peer", &theirs)] {
-                let figures = [
-                    ("operations", cost.operations, ""),
-                    ("CPU time", cost.seconds, "s"),
-                    (PER_OPERATION, cost.per_operation(), "s"),
-                ];
-                report.add(RUNS, &format!("{target}, {build}"), &figures);
+    for (name, description) in clients::SERVERS {
+        for net in ["links", "switch"] {
+            let row = format!("{name}, {net}");
+            for (build, binary) in SEEDS.iter().flat_map(|_| builds) {
+                report.add(
+                    CLIENTS,
+                    &row,
+                    &[(build, clients::per_cpu_second(binary, (description, &shakedown), net, &store)?, "")],
+                );
             }
-            report.add(
-                RATIOS,
-                target,
-                &[(PER_OPERATION, ours.per_operation() / theirs.per_operation(), "×")],
+            let ratio = report.median(CLIENTS, &row, BUILDS[0]) / report.median(CLIENTS, &row, BUILDS[1]);
+            report.goal(
+                &row,
+                "operations per CPU second, over the peer's",
+                ratio,
+                "×",
+                Bound::AtLeast(LEAST_OPERATIONS),
             );
         }
     }
+
+    let of = |line: &str, build: &str, column| report.median(WHOLE, &format!("`{line}`, {build}"), column);
+    let (share, without_load) =
+        (of(RUNS[0], BUILDS[0], SHARE), of(RUNS[2], BUILDS[0], MAIN) / of(RUNS[2], BUILDS[1], MAIN));
+    report.goal(SHARE, "of `run raft`", share, "%", Bound::AtMost(MOST_SHARE_PERCENT));
+    report.goal(
+        "rate 1",
+        "the main process, over the peer's",
+        without_load,
+        "×",
+        Bound::AtMost(MOST_WITHOUT_LOAD),
+    );
     report.publish(root)
 }
 
@@ -126,17 +173,18 @@ pub(super) fn measure(shakedown: &Path, line: &str, store: &Path) -> anyhow::Res
         .arg(store)
         .stdout(output.try_clone()?)
         .stderr(output);
-    let (status, seconds) = cpu_seconds_without_nodes(&mut command)?;
+    let (status, time) = cpu_time(&mut command)?;
 
     // A run that is `unknown` for its coverage has done the same work.
     ensure!(matches!(status.code(), Some(0 | 3)), "{command:?}: {status}; see {}", log.display());
 
     let Verdict { operations } = xtask::files::read_json(&store.join("latest/verdict.json"))?;
     std::fs::remove_dir_all(store)?;
-    Ok(Cost { operations: operations.ok + operations.fail + operations.info, seconds })
+    Ok(Cost { operations: operations.ok + operations.fail + operations.info, time })
 }
 
-pub(super) fn cpu_seconds_without_nodes(command: &mut Command) -> anyhow::Result<(ExitStatus, f64)> {
+pub(super) fn cpu_time(command: &mut Command) -> anyhow::Result<(ExitStatus, CpuTime)> {
+    let began = Instant::now();
     let mut child =
         command.stdin(Stdio::null()).spawn().with_context(|| format!("cannot start {command:?}"))?;
     let main = Process::new(child.id().cast_signed())?;
@@ -151,8 +199,16 @@ pub(super) fn cpu_seconds_without_nodes(command: &mut Command) -> anyhow::Result
         thread::sleep(SAMPLE_PERIOD);
     }
 
-    let total = ticks(&main)? + helper_ticks.values().sum::<u64>();
-    Ok((child.wait()?, total as f64 / procfs::ticks_per_second() as f64))
+    let stat = main.stat()?;
+    let own = stat.utime + stat.stime;
+    let seconds = |ticks: u64| ticks as f64 / procfs::ticks_per_second() as f64;
+    let time = CpuTime {
+        main: seconds(own),
+        helpers: seconds(helper_ticks.values().sum()),
+        all: seconds(own + (stat.cutime + stat.cstime).cast_unsigned()),
+        elapsed: began.elapsed().as_secs_f64(),
+    };
+    Ok((child.wait()?, time))
 }
 
 fn ticks(process: &Process) -> ProcResult<u64> {

@@ -13,9 +13,10 @@ use xtask::files::read_json;
 const PAGE: &str = "docs/benchmarks.md";
 
 /// For each benchmark: the name of its files in `bench/`, its arguments after `cargo xtask bench`, and its question.
-pub(super) const BENCHMARKS: [(&str, &str, &str); 13] = [
+pub(super) const BENCHMARKS: [(&str, &str, &str); 14] = [
     ("checker", "checker", "Which histories do the checker and Porcupine decide?"),
     ("ratios", "checker --ratios", "How fast are the checker and Porcupine where both decide?"),
+    ("growth", "growth", "What does each command need for ten times the input?"),
     ("transactions", "transactions", "How fast are transactions checked, and with how much memory?"),
     ("recorder", "recorder", "How many operations per second can a run record?"),
     ("clients", "clients", "How many operations per second pass through client programs?"),
@@ -26,7 +27,7 @@ pub(super) const BENCHMARKS: [(&str, &str, &str); 13] = [
     ("node-memory", "node --memory", "Does the memory of the Raft server grow under writes?"),
     ("crashes", "crashes", "How fast are crash states tested, and what does a finding cost?"),
     ("images", "images", "How long does it take to unpack an image and start a node from it?"),
-    ("cpu", "cpu --peer BINARY", "Does a run need more CPU time than with another build?"),
+    ("cpu", "cpu --peer BINARY", "How much of the CPU of a run does shakedown take, beside another build?"),
 ];
 
 const HEAD: &str = "\

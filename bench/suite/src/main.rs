@@ -7,6 +7,7 @@ mod checker;
 mod commands;
 mod cpu;
 mod crashes;
+mod growth;
 mod images;
 mod index;
 mod logs;
@@ -37,8 +38,10 @@ enum Benchmark {
     Checker(checker::Arguments),
     /// What it costs to start and record a command, compared with `xargs`
     Commands(commands::Arguments),
-    /// shakedown's own CPU time per operation of a run, beside another build
+    /// shakedown's own CPU time in a run, beside another build
     Cpu(cpu::Arguments),
+    /// What each command needs for a usual input, and for ten times that
+    Growth(growth::Arguments),
     /// Unpacking an image, compared with `tar`, and how much later a node starts from it
     Images(images::Arguments),
     /// The Raft server and etcd
@@ -89,6 +92,7 @@ fn main() -> ExitCode {
         Benchmark::Checker(arguments) => checker::run(root, &arguments),
         Benchmark::Commands(arguments) => commands::run(root, &arguments),
         Benchmark::Cpu(arguments) => cpu::run(root, &arguments),
+        Benchmark::Growth(arguments) => growth::run(root, &arguments),
         Benchmark::Images(arguments) => images::run(root, &arguments),
         Benchmark::Node(_) => node::run(),
         Benchmark::Nemesis => nemesis::run(root),

@@ -1,7 +1,7 @@
 //! What the system says about the machine and about processes.
 
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use procfs::{CpuInfo, Current, Meminfo};
 
 use super::report::median;
 
-/// Hardware, kernel and compiler: figures mean nothing without them.
+/// Hardware, kernel, compiler and commit: figures mean nothing without them.
 pub(crate) fn machine(root: &Path) -> String {
     let processors = CpuInfo::current().ok();
     let processor = processors.as_ref().and_then(|all| all.model_name(0)).unwrap_or("unknown processor");
@@ -20,7 +20,39 @@ pub(crate) fn machine(root: &Path) -> String {
     let kernel = std::fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     let rustc = version(Command::new("rustc").arg("--version").current_dir(root));
     let rustc = rustc.unwrap_or_else(|| "unknown compiler".to_owned());
-    format!("{processor}, {cores} cores, {gibibytes:.1} GiB, Linux {}; {rustc}", kernel.trim())
+    let commit = version(Command::new("git").args(["rev-parse", "--short=8", "HEAD"]).current_dir(root));
+    let commit = commit.map(|commit| format!("; commit `{commit}`")).unwrap_or_default();
+    format!("{processor}, {cores} cores, {gibibytes:.1} GiB, Linux {}; {rustc}{commit}", kernel.trim())
+}
+
+/// What a process has used, and its exit code.
+pub(crate) struct Usage {
+    pub(crate) seconds: f64,
+    pub(crate) bytes: f64,
+    pub(crate) code: i32,
+}
+
+/// Runs a command without its output.
+#[allow(
+    unsafe_code,
+    reason = "only `wait4` gives the peak memory of a short process, and it has no safe wrapper"
+)]
+pub(crate) fn usage(command: &mut Command) -> anyhow::Result<Usage> {
+    let pid = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?.id().cast_signed();
+
+    let mut status = 0;
+    // SAFETY: all zeroes is a `rusage`.
+    let mut used: libc::rusage = unsafe { std::mem::zeroed() };
+    // SAFETY: both outlive the call.
+    let waited = unsafe { libc::wait4(pid, &raw mut status, 0, &raw mut used) };
+    anyhow::ensure!(waited == pid && libc::WIFEXITED(status), "{command:?} was killed");
+
+    let seconds = |time: libc::timeval| time.tv_sec as f64 + time.tv_usec as f64 / 1e6;
+    Ok(Usage {
+        seconds: seconds(used.ru_utime) + seconds(used.ru_stime),
+        bytes: used.ru_maxrss as f64 * 1024.0,
+        code: libc::WEXITSTATUS(status),
+    })
 }
 
 /// The first line that a command prints, if it exists and succeeds.
