@@ -1,71 +1,33 @@
-//! SHA-256 of executables, so that a verdict identifies the tested build.
-//!
-//! Every run hashes tens of megabytes. Without SHA instructions in the processor, `aws_lc_rs` is much faster than `sha2`.
+//! SHA-256 of files, folders and texts, so that a verdict identifies the tested build.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-use std::fs::{self, File};
-use std::io::Read;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 
 use anyhow::Context;
-use aws_lc_rs::digest::{self, SHA256};
-use parking_lot::Mutex;
+use sites::digest;
 
 /// The SHA-256 of a file, in hexadecimal digits; of a folder that of the names and digests of its files.
-///
-/// Several roles often have one program, so a large file is read only once while it is unchanged.
 pub(crate) fn of_file(path: &Path) -> anyhow::Result<String> {
-    /// A smaller file could change twice within the resolution of its times.
-    const LARGE_BYTES: u64 = 16 << 20;
-    /// By the device, the inode and the time of the last change.
-    type Known = BTreeMap<(u64, u64, i64, i64), String>;
-    static KNOWN: Mutex<Known> = Mutex::new(BTreeMap::new());
-
-    let Some(file) = path.metadata().ok().filter(|file| file.is_file() && file.len() >= LARGE_BYTES) else {
-        return compute(path);
-    };
-    let identity = (file.dev(), file.ino(), file.ctime(), file.ctime_nsec());
-    match KNOWN.lock().entry(identity) {
-        Entry::Occupied(known) => Ok(known.get().clone()),
-        Entry::Vacant(unknown) => Ok(unknown.insert(compute(path)?).clone()),
-    }
-}
-
-fn compute(path: &Path) -> anyhow::Result<String> {
-    const CHUNK_BYTES: usize = 1 << 16;
     let cannot = || format!("cannot read {}", path.display());
-    let mut hash = digest::Context::new(&SHA256);
-    if path.is_dir() {
-        let entries = fs::read_dir(path).with_context(cannot)?;
-        let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
-        paths.sort();
-        for path in paths {
-            hash.update(path.file_name().unwrap_or_default().as_encoded_bytes());
-            hash.update(of_file(&path)?.as_bytes());
-        }
-    } else {
-        let (mut file, mut chunk) = (File::open(path).with_context(cannot)?, vec![0; CHUNK_BYTES]);
-        while let read @ 1.. = file.read(&mut chunk).with_context(cannot)? {
-            hash.update(&chunk[..read]);
-        }
+    if !path.is_dir() {
+        return digest::of_file(path).with_context(cannot);
     }
-    Ok(hex(hash))
+
+    let mut paths =
+        Vec::from_iter(fs::read_dir(path).with_context(cannot)?.flatten().map(|entry| entry.path()));
+    paths.sort();
+
+    let mut list = Vec::new();
+    for path in paths {
+        list.extend(path.file_name().unwrap_or_default().as_encoded_bytes());
+        list.extend(of_file(&path)?.as_bytes());
+    }
+    Ok(digest::of_bytes([&*list]))
 }
 
 /// The SHA-256 of several texts, in hexadecimal digits.
 pub(crate) fn of_texts<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
-    let mut hash = digest::Context::new(&SHA256);
-    for text in texts {
-        hash.update(text.as_bytes());
-        hash.update(&[0]);
-    }
-    hex(hash)
-}
-
-fn hex(hash: digest::Context) -> String {
-    hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    digest::of_bytes(texts.into_iter().flat_map(|text| [text.as_bytes(), &[0]]))
 }
 
 #[cfg(test)]

@@ -23,6 +23,7 @@ mod pause;
 pub(crate) mod probes;
 mod responses;
 mod retired_keys;
+mod runtime;
 pub(crate) mod served;
 mod session;
 mod speed;
@@ -43,6 +44,7 @@ use machine::operations::OpenOperations;
 use nemesis::runner::Served;
 use parking_lot::Mutex;
 use targets::ClientOptions;
+use targets::access::{Connections, Shortcut};
 use targets::node_names::NodeNames;
 use tokio::sync::{Notify, RwLockReadGuard};
 use tokio::task::JoinSet;
@@ -63,6 +65,7 @@ use self::left_keys::LeftKeys;
 use self::open_keys::OpenKeys;
 use self::open_watches::OpenWatches;
 use self::responses::Responses;
+pub(crate) use self::runtime::runtime;
 use self::served::{Ended, ServedFunctions};
 pub(crate) use self::session::Session;
 use self::speed::FirstLatencies;
@@ -79,8 +82,8 @@ const SKIPPED_PAUSE: Duration = Duration::from_millis(1);
 /// A worker gives at most one of so many turns to a list or set that its node owes.
 const TURNS_PER_OWED_READ: u64 = 4;
 
-/// Creates the client of a process, from its node and whether it follows hints about the leader.
-pub(crate) type Connect = Box<dyn Fn(&NodeId, bool) -> Box<dyn Client> + Send + Sync>;
+/// Creates the client of a process, from its node, whether it follows hints about the leader, and the connections that it may use.
+pub(crate) type Connect = Box<dyn Fn(&NodeId, bool, &Connections) -> Box<dyn Client> + Send + Sync>;
 
 /// What all workers share.
 pub(crate) struct Load {
@@ -181,12 +184,24 @@ impl Load {
             let reads = plan.options.reads();
             let isolation = plan.isolation();
             let data = cluster.data.get().map(|varied| varied.data.clone());
-            Box::new(move |home, follow_hints| {
+            let entrances = cluster.links.entrances().clone();
+            let shortcut: Arc<Shortcut> =
+                Arc::new(move |address| Some(Box::new(entrances.connect(address)?)));
+            Box::new(move |home, follow_hints, connections| {
+                let connections = connections.through(shortcut.clone());
                 let home = home.clone();
                 let endpoints = endpoints.clone();
                 let names = names.clone();
-                let options =
-                    ClientOptions { home, endpoints, names, reads, isolation, follow_hints, timeouts };
+                let options = ClientOptions {
+                    home,
+                    endpoints,
+                    names,
+                    reads,
+                    isolation,
+                    follow_hints,
+                    timeouts,
+                    connections,
+                };
                 Expanded::around(clients.client(&options), data.clone())
             })
         };
@@ -248,6 +263,11 @@ impl Load {
             keepers_needed: Notify::new(),
             keepers_began: Notify::new(),
         })
+    }
+
+    /// A client with connections of its own.
+    pub(crate) fn client(&self, node: &NodeId, follow_hints: bool) -> Box<dyn Client> {
+        (self.connect)(node, follow_hints, &Connections::default())
     }
 
     /// Runs one worker until the end of the load, or until `stop`; returns how many templates it used or skipped.
@@ -530,18 +550,4 @@ pub(crate) async fn join<T: 'static>(
         results.push(joined.context(panicked)?.inspect_err(|_| machine::shortage::measure_descriptors())?);
     }
     Ok(results)
-}
-
-/// The runtime of clients, links and nemesis, for a load of `rate` operations per second; 0 is unlimited.
-///
-/// Two threads keep waking each other, so only a heavy load gets a second one. If one program serves all clients, its answers wake
-/// many tasks at once, and sharing them out between threads takes longer than they do.
-pub(crate) fn runtime(has_concurrent_program: bool, rate: f64) -> anyhow::Result<tokio::runtime::Runtime> {
-    /// In operations per second.
-    const ONE_THREAD_RATE: f64 = 1000.0;
-
-    let is_heavy = rate == 0.0 || rate > ONE_THREAD_RATE;
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    builder.worker_threads(if is_heavy && !has_concurrent_program { 2 } else { 1 }).enable_all();
-    builder.build().context("cannot start the runtime")
 }

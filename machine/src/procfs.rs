@@ -12,6 +12,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io::{self, BufRead, BufReader};
 use std::net::SocketAddr;
 use std::ops::Range;
+use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -64,13 +65,14 @@ impl Identity {
     }
 
     /// Sends a signal to exactly this process; `false` when it has exited.
-    ///
-    /// The descriptor pins the process before its start time is compared, so the signal cannot reach another process
-    /// that got the same pid in between.
     pub fn signal(&self, signal: Signal) -> bool {
-        let Some(pid) = Pid::from_raw(self.pid) else { return false };
-        let Ok(pinned) = pidfd_open(pid, PidfdFlags::empty()) else { return false };
-        self.exists() && pidfd_send_signal(pinned, signal).is_ok()
+        self.pinned().is_some_and(|pinned| pidfd_send_signal(pinned, signal).is_ok())
+    }
+
+    /// A descriptor of exactly this process. It is opened before the start time is compared, so it cannot be that of another
+    /// process that got the same pid in between.
+    pub(crate) fn pinned(&self) -> Option<OwnedFd> {
+        pidfd_open(Pid::from_raw(self.pid)?, PidfdFlags::empty()).ok().filter(|_| self.exists())
     }
 }
 
@@ -272,20 +274,22 @@ pub(super) fn with_descendants(mut open: Vec<i32>) -> BTreeSet<Identity> {
 
 /// The process tree of a node: its main process, all descendants, and the processes that the guardian adopted after
 /// their parents had exited (daemons that fork twice).
-pub(crate) fn tree(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity> {
+pub(crate) fn tree(node: &NodeId, main: i32, guardian: i32, mains: &[i32]) -> BTreeSet<Identity> {
     let mut found = with_descendants(vec![main]);
-    found.extend(strays(node, main, guardian));
+    found.extend(strays(node, main, guardian, mains));
     found
 }
 
-/// The processes of a node outside the tree of its main process.
-pub(crate) fn strays(node: &NodeId, main: i32, guardian: i32) -> BTreeSet<Identity> {
+/// The processes of a node outside the tree of its main process. `mains` are those of any nodes, which need no look.
+pub(crate) fn strays(node: &NodeId, main: i32, guardian: i32, mains: &[i32]) -> BTreeSet<Identity> {
     let is_stray = |&pid: &i32| pid != main && belongs(pid, node, main);
     let is_init =
         |pid| pid != main && stat(pid).is_some_and(|stat| stat.comm.as_bytes() == INIT_NAME.to_bytes());
 
-    let adopted =
-        children(guardian).into_iter().flat_map(|pid| if is_init(pid) { children(pid) } else { vec![pid] });
+    let adopted = children(guardian)
+        .into_iter()
+        .filter(|pid| !mains.contains(pid))
+        .flat_map(|pid| if is_init(pid) { children(pid) } else { vec![pid] });
     with_descendants(adopted.filter(is_stray).collect())
 }
 
@@ -368,15 +372,6 @@ fn read_descriptors(pid: i32) -> Vec<(i32, PathBuf)> {
         Some((number, OsString::from_vec(target.into_bytes()).into()))
     };
     Dir::read_from(&folder).into_iter().flatten().map_while(Result::ok).filter_map(open_file).collect()
-}
-
-/// The inodes of the TCP sockets that accept connections to an address, in the network of a process.
-pub(crate) fn listening_sockets(pid: i32, address: SocketAddr) -> BTreeSet<u64> {
-    let accepts = |local: SocketAddr| {
-        let ip = local.ip().to_canonical();
-        local.port() == address.port() && (ip == address.ip() || ip.is_unspecified())
-    };
-    listeners(pid).filter(|socket| accepts(socket.local_address)).map(|socket| socket.inode).collect()
 }
 
 /// The TCP addresses on which some processes listen.

@@ -7,10 +7,9 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use aws_lc_rs::digest::{SHA256, digest};
 use tempfile::NamedTempFile;
 
-use crate::Sites;
+use crate::{Sites, digest};
 
 /// Raise this with each change of the stored types, and of the rules that choose or name sites.
 const FORMAT: u32 = 2;
@@ -21,8 +20,8 @@ pub(crate) struct Entry<'a> {
 }
 
 impl<'a> Entry<'a> {
-    pub(crate) fn new(folder: &'a Path, program: &[u8]) -> Self {
-        Entry { folder, path: folder.join(format!("{}-{FORMAT}.sites", hex_digest(program))) }
+    pub(crate) fn new(folder: &'a Path, digest: &str) -> Self {
+        Entry { folder, path: folder.join(format!("{digest}-{FORMAT}.sites")) }
     }
 
     /// Returns `None` if the entry is missing or damaged.
@@ -30,7 +29,7 @@ impl<'a> Entry<'a> {
         let text = fs::read_to_string(&self.path).ok()?;
         let (expected, list) = text.split_once('\n')?;
 
-        (hex_digest(list.as_bytes()) == expected).then(|| serde_json::from_str(list).ok())?
+        (digest::of_bytes([list.as_bytes()]) == expected).then(|| serde_json::from_str(list).ok())?
     }
 
     pub(crate) fn write(&self, sites: &Sites) -> io::Result<()> {
@@ -38,12 +37,8 @@ impl<'a> Entry<'a> {
         let mut file = NamedTempFile::new_in(self.folder)?;
 
         let list = serde_json::to_string(sites)?;
-        write!(file, "{}\n{list}", hex_digest(list.as_bytes()))?;
+        write!(file, "{}\n{list}", digest::of_bytes([list.as_bytes()]))?;
         file.persist(&self.path)?;
         Ok(())
     }
-}
-
-fn hex_digest(bytes: &[u8]) -> String {
-    digest(&SHA256, bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -9,6 +9,7 @@
 mod c;
 mod cache;
 mod decode;
+pub mod digest;
 mod elf;
 mod go;
 mod interpreters;
@@ -106,6 +107,12 @@ impl Sites {
     ///
     /// The folder may be missing or read-only, and concurrent runs may share it.
     pub fn of_file(path: &Path, cache: Option<&Path>) -> Result<Sites, NoSites> {
+        let digest = cache.and_then(|_| digest::of_file(path).ok());
+        let entry = cache.zip(digest).map(|(folder, digest)| cache::Entry::new(folder, &digest));
+        if let Some(sites) = entry.as_ref().and_then(cache::Entry::read) {
+            return Ok(sites);
+        }
+
         let bytes = internal::files::read(path, PROGRAM_LIMIT_MIB)
             .map_err(|error| NoSites::Unreadable(error.to_string()))?;
 
@@ -116,14 +123,8 @@ impl Sites {
             (reason, _) => reason,
         })?;
 
-        let Some(folder) = cache else { return Sites::of_program(&program) };
-        let entry = cache::Entry::new(folder, &bytes);
-        if let Some(sites) = entry.read() {
-            return Ok(sites);
-        }
-
         let sites = Sites::of_program(&program)?;
-        let _only_slower = entry.write(&sites);
+        let _only_slower = entry.map(|entry| entry.write(&sites));
         Ok(sites)
     }
 

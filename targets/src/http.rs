@@ -2,21 +2,26 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+use http_body_util::BodyExt;
 use internal::cluster::{Reply, RequestError};
 use internal::text::shortened;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::header::HeaderMap;
-use reqwest::{Client, ClientBuilder, RequestBuilder};
+use reqwest::{Body, Client, ClientBuilder, RequestBuilder};
 use serde::de::DeserializeOwned;
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, timeout_at};
 use workloads::outcome::Exchange;
 
+use crate::access::{Busy, HttpServer};
 use crate::output::{LIMIT_BYTES, too_long};
 
 /// What a URL has to encode: everything but the unreserved characters of RFC 3986.
 pub const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// The longest wait for a connection on loopback.
-const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(crate) fn percent_encoded(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
@@ -52,24 +57,90 @@ pub async fn send(request: RequestBuilder) -> reqwest::Result<Answer> {
     Ok(Answer { status, headers, body: response.bytes().await?.to_vec() })
 }
 
-/// The same, with a limit of size, and with an error that says whether anything may have been sent.
-pub(crate) async fn exchange(request: RequestBuilder) -> Result<Answer, Exchange> {
-    let mut response = request.send().await.map_err(broken)?;
-    let status = response.status().as_u16();
-    let headers = std::mem::take(response.headers_mut());
+/// A request that is not sent yet.
+#[derive(Debug)]
+pub(crate) struct Call {
+    request: RequestBuilder,
+    /// `None` for a URL that names no node. The client of the builder then sends it.
+    node: Option<HttpServer>,
+}
 
-    let mut body = Vec::new();
-    while let Some(bytes) = response.chunk().await.map_err(broken)? {
-        if (body.len() + bytes.len()) as u64 > LIMIT_BYTES {
-            return Err(Exchange::NoAnswer(too_long("the response")));
-        }
-        body.extend_from_slice(&bytes);
+impl Call {
+    pub(crate) fn new(request: RequestBuilder, node: Option<HttpServer>) -> Self {
+        Self { request, node }
     }
-    Ok(Answer { status, headers, body })
+
+    pub(crate) fn with(self, change: impl FnOnce(RequestBuilder) -> RequestBuilder) -> Self {
+        Self { request: change(self.request), ..self }
+    }
+
+    pub(crate) fn body(self, body: String) -> Self {
+        self.with(|request| request.body(body))
+    }
+
+    pub(crate) fn json(self, body: &serde_json::Value) -> Self {
+        self.with(|request| request.json(body))
+    }
+
+    pub(crate) fn timeout(self, limit: Duration) -> Self {
+        self.with(|request| request.timeout(limit))
+    }
+
+    async fn send(self) -> Result<Incoming, Exchange> {
+        match self.node {
+            Some(node) => node.send(self.request.build().map_err(broken)?).await,
+            None => Ok(Incoming::new(Box::pin(self.request.send()).await.map_err(broken)?.into(), None)),
+        }
+    }
+}
+
+/// A response whose body is still arriving.
+pub(crate) struct Incoming {
+    status: u16,
+    headers: HeaderMap,
+    body: Body,
+    /// The connection to a node, and the end of the time limit. Other bodies have their own limit.
+    of_node: Option<(Busy, Instant)>,
+}
+
+impl Incoming {
+    pub(crate) fn new(response: hyper::Response<Body>, of_node: Option<(Busy, Instant)>) -> Self {
+        let (head, body) = response.into_parts();
+        Self { status: head.status.as_u16(), headers: head.headers, body, of_node }
+    }
+
+    async fn chunk(&mut self) -> Result<Option<Bytes>, Exchange> {
+        let frame = match &self.of_node {
+            Some((_, deadline)) => timeout_at(*deadline, self.body.frame()).await.map_err(timed_out)?,
+            None => self.body.frame().await,
+        };
+        if frame.is_none()
+            && let Some((connection, _)) = self.of_node.take()
+        {
+            connection.give_back();
+        }
+        Ok(frame.transpose().map_err(broken)?.map(|frame| frame.into_data().unwrap_or_default()))
+    }
+
+    async fn whole(mut self) -> Result<Answer, Exchange> {
+        let mut body = Vec::new();
+        while let Some(bytes) = self.chunk().await? {
+            if (body.len() + bytes.len()) as u64 > LIMIT_BYTES {
+                return Err(Exchange::NoAnswer(too_long("the response")));
+            }
+            body.extend_from_slice(&bytes);
+        }
+        Ok(Answer { status: self.status, headers: self.headers, body })
+    }
+}
+
+/// Sends, and reads the whole answer up to a limit of size. An error says whether anything may have been sent.
+pub(crate) async fn exchange(request: Call) -> Result<Answer, Exchange> {
+    request.send().await?.whole().await
 }
 
 /// Sends a request of an operator, and reads the whole answer.
-pub(crate) async fn ask(request: RequestBuilder) -> Reply<Answer> {
+pub(crate) async fn ask(request: Call) -> Reply<Answer> {
     exchange(request).await.map_err(|failed| RequestError::Unanswered(format!("{failed:?}")))
 }
 
@@ -78,20 +149,19 @@ pub(crate) async fn ask(request: RequestBuilder) -> Reply<Answer> {
 /// # Errors
 /// The exchange, when there was no success, or it broke off; or what was wrong with a line.
 pub(crate) async fn lines(
-    request: RequestBuilder,
+    request: Call,
     wants_more: &mut (dyn FnMut(&str) -> Result<bool, Exchange> + Send),
 ) -> Result<(), Exchange> {
-    let mut response = request.send().await.map_err(broken)?;
-    let status = response.status().as_u16();
-    if status != 200 {
-        let body = response.bytes().await.map_err(broken)?.to_vec();
-        return Err(match wants_more(&String::from_utf8_lossy(&body)) {
+    let mut response = request.send().await?;
+    if response.status != 200 {
+        let answer = response.whole().await?;
+        return Err(match wants_more(&String::from_utf8_lossy(&answer.body)) {
             Err(compacted @ Exchange::Compacted(_)) => compacted,
-            _ => Answer::new(status, body).rejected(),
+            _ => answer.rejected(),
         });
     }
     let mut unread = Vec::new();
-    while let Some(bytes) = response.chunk().await.map_err(broken)? {
+    while let Some(bytes) = response.chunk().await? {
         unread.extend_from_slice(&bytes);
         while let Some(end) = unread.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = unread.drain(..=end).collect();
@@ -113,6 +183,7 @@ pub struct Answer {
 
 impl Answer {
     /// An answer without headers.
+    #[cfg(test)]
     pub(crate) fn new(status: u16, body: impl Into<Vec<u8>>) -> Self {
         Self { status, headers: HeaderMap::new(), body: body.into() }
     }
@@ -168,12 +239,19 @@ fn broken(error: reqwest::Error) -> Exchange {
     if error.is_connect() { Exchange::NotConnected(cause(error)) } else { Exchange::NoAnswer(cause(error)) }
 }
 
-/// The last cause: the operating system's words instead of a chain of wrappers.
+pub(crate) fn timed_out(_: Elapsed) -> Exchange {
+    Exchange::NoAnswer("timeout".to_owned())
+}
+
 pub fn cause(error: reqwest::Error) -> String {
     if error.is_timeout() && !error.is_connect() {
         return "timeout".to_owned();
     }
-    let mut cause: &dyn std::error::Error = &error;
+    last_cause(&error)
+}
+
+/// The operating system's words instead of a chain of wrappers.
+pub(crate) fn last_cause(mut cause: &dyn std::error::Error) -> String {
     while let Some(next) = cause.source() {
         cause = next;
     }

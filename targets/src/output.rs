@@ -63,7 +63,8 @@ mod tests {
     #[tokio::test]
     async fn endless_response_is_an_error() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("http://{}/", listener.local_addr().unwrap());
+        let server =
+            crate::access::Destination::from(listener.local_addr().unwrap()).http(Duration::from_secs(600));
         tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
             stream.read_u8().await.unwrap();
@@ -73,7 +74,7 @@ mod tests {
             while stream.write_all(&block).await.is_ok() {}
         });
 
-        let error = http::exchange(http::client(Duration::from_secs(600)).get(url)).await.unwrap_err();
+        let error = http::exchange(server.request(reqwest::Method::GET, "/")).await.unwrap_err();
         assert!(error.to_string().ends_with("the response is longer than 64 MiB"), "{error}");
     }
 }

@@ -9,17 +9,24 @@ const LONG_EVERY: i64 = 16;
 const LONG_BYTES: usize = 4 << 10;
 const SHORT_BYTES: usize = 64;
 /// Fills a text up behind its number.
-const FILLER: char = '.';
+const FILLER: &str = match str::from_utf8(&[b'.'; LONG_BYTES]) {
+    Ok(dots) => dots,
+    Err(_) => unreachable!(),
+};
 
 /// The text of a number; always the same one.
 pub(crate) fn text(number: i64) -> String {
-    format!("{number:.<0$}", bytes(number))
+    let digits = number.to_string();
+    [&digits, &FILLER[digits.len()..bytes(number)]].concat()
 }
 
 /// The number of a text with its whole filler, or without any.
 pub(crate) fn number(text: &str) -> Option<i64> {
-    let digits = text.trim_end_matches(FILLER);
-    digits.parse().ok().filter(|number| [digits.len(), bytes(*number)].contains(&text.len()))
+    let (digits, filler) = text.split_at(text.find('.').unwrap_or(text.len()));
+    digits
+        .parse()
+        .ok()
+        .filter(|number| filler.is_empty() || text.len() == bytes(*number) && FILLER.starts_with(filler))
 }
 
 /// The integer that has exactly this text: not `007` or `+7`.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use reqwest::RequestBuilder;
 use serde_json::{Value, json};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 use tokio::task::JoinSet;
@@ -11,7 +10,7 @@ use workloads::client::Pending;
 use workloads::outcome::{Exchange, completion};
 use workloads::{Client, Completion, Request};
 
-use crate::http;
+use crate::http::{self, Call};
 
 /// A change of the key: its revision, and the new value unless it is a deletion.
 pub(crate) type Change = (i64, Option<i64>);
@@ -22,7 +21,7 @@ const LONGEST_WATCH: Duration = Duration::from_secs(60);
 /// A client of a system with watches.
 pub(crate) trait Watches: Client + 'static {
     /// The request for the changes of a key after a revision.
-    fn watch_request(&self, key: &str, after: i64) -> RequestBuilder;
+    fn watch_request(&self, key: &str, after: i64) -> Call;
 
     /// The changes in a line of its answer.
     fn changes(line: &str) -> Result<Vec<Change>, Exchange>;
@@ -32,7 +31,7 @@ pub(crate) trait Watches: Client + 'static {
 /// error.
 pub(crate) async fn changes_until(
     until: i64,
-    request: RequestBuilder,
+    request: Call,
     changes_of: fn(&str) -> Result<Vec<Change>, Exchange>,
 ) -> Result<Value, Exchange> {
     let mut changes = Vec::new();
@@ -176,8 +175,9 @@ mod tests {
     }
 
     impl Watches for Numbers {
-        fn watch_request(&self, _: &str, after: i64) -> RequestBuilder {
-            http::client(Duration::from_secs(5)).get(format!("http://{}/{after}", self.0))
+        fn watch_request(&self, _: &str, after: i64) -> Call {
+            let node = crate::access::Destination::from(self.0.parse::<std::net::SocketAddr>().unwrap());
+            node.http(Duration::from_secs(5)).request(reqwest::Method::GET, &format!("/{after}"))
         }
 
         fn changes(line: &str) -> Result<Vec<Change>, Exchange> {

@@ -186,6 +186,7 @@ fn run(workload: &dyn Workload, injection: Injection, load: Vec<Vec<Template>>) 
             isolation: None,
             follow_hints: true,
             timeouts: 1,
+            connections: Default::default(),
         };
         let clients = Clients { options, clock: Clock::start(), events: Arc::default() };
         clients.clone().work(WORKERS, workload.opening_templates(), false).await;

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use history::NodeId;
+use targets::access::Connections;
 use targets::{ClientOptions, ProbeFailure, Target};
 use workloads::outcome::is_silence;
 use workloads::template::Observed;
@@ -82,6 +83,7 @@ impl RunCluster {
             isolation: None,
             follow_hints: true,
             timeouts: 1,
+            connections: Connections::default(),
         }
     }
 

@@ -105,9 +105,9 @@ impl Refusals {
             loop {
                 let node = nodes.contact();
                 if let Some(write) = preparation(invocation) {
-                    write.perform(&mut *(load.connect)(&node, true)).await;
+                    write.perform(&mut *load.client(&node, true)).await;
                 }
-                let completion = invocation.perform(&mut *(load.connect)(&node, true)).await;
+                let completion = invocation.perform(&mut *load.client(&node, true)).await;
 
                 let Some(Failure { error, .. }) = Failure::of(&completion, false) else { break };
                 nodes.circumstances.is_habit = was_habit && habits.has(invocation.function(), &error);

@@ -94,7 +94,7 @@ impl Round {
     async fn of(load: &Arc<Load>, cluster: &RunCluster, read: &Invocation) -> Self {
         let start = Instant::now();
         let ask = |node: &NodeId| {
-            let mut client = (load.connect)(node, true);
+            let mut client = load.client(node, true);
             let read = read.clone();
             async move {
                 let completion = read.perform(&mut *client).await;

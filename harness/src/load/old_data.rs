@@ -41,7 +41,7 @@ pub(crate) async fn ensure_none(load: &Load, cluster: &RunCluster) -> anyhow::Re
     let step = reads.len().div_ceil(MOST_READS).max(1);
     let reads = Vec::from_iter(reads.into_iter().step_by(step));
 
-    let searches = cluster.serving.iter().map(|node| search((load.connect)(node, true), &reads));
+    let searches = cluster.serving.iter().map(|node| search(load.client(node, true), &reads));
     let found = join_all(searches).await;
     match cluster.serving.iter().zip(found).find_map(|(node, found)| Some((node, found?))) {
         Some((node, (request, value))) => Err(error(cluster, node, request.key(), &value)),

@@ -84,7 +84,7 @@ fn recorded(args: &Args, time: Duration, dir: &Path) -> anyhow::Result<(u64, Nan
         }
         let (mut load, ending) = load(dir, args.clients, args.rate.into(), time)?;
         if let Some(programs) = programs.clone() {
-            load.connect = Box::new(move |home, _| programs.client(home));
+            load.connect = Box::new(move |home, _, _| programs.client(home));
         }
         let load = Arc::new(load);
         workers(load.clone(), Stop::default()).await?;
@@ -125,7 +125,7 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
     let (recorder, ending) = Recorder::start(&RunPaths::new(dir), &header, clock)?;
     let start = clock.now();
     let load = Load {
-        connect: Box::new(|_, _| Box::new(Ready)),
+        connect: Box::new(|_, _, _| Box::new(Ready)),
         late_answers: None,
         open_watches: super::OpenWatches::default(),
         left_keys: super::LeftKeys::new(false),
@@ -227,7 +227,7 @@ mod tests {
         load.election_timeout = Duration::from_secs(1);
         let is_back = move || clock.now() > Nanos::from_millis(5000);
         let refusing = || Box::new(Answering(Completion::Fail("not yet".into())));
-        load.connect = Box::new(move |_, _| if is_back() { Box::new(Ready) } else { refusing() });
+        load.connect = Box::new(move |_, _, _| if is_back() { Box::new(Ready) } else { refusing() });
         let (counts, templates) = (load.recorder.counts.clone(), Register.final_templates(1));
         let mut session = Session::open(Arc::new(load), 1, NodeId::numbered(1), true);
         assert!(session.one_by_one(&templates, &Stop::default(), true, |_| false).await);
@@ -250,7 +250,7 @@ mod tests {
         let (mut load, ending) = load(dir.path(), 1, 0.0, Duration::ZERO).unwrap();
         let all = [Completion::Fail("no".into()), Completion::Info("late".into()), Completion::Ok(1.into())];
         let answers = parking_lot::Mutex::new(all.into_iter());
-        load.connect = Box::new(move |_, _| Box::new(Answering(answers.lock().next().unwrap())));
+        load.connect = Box::new(move |_, _, _| Box::new(Answering(answers.lock().next().unwrap())));
         let mut session = Session::open(Arc::new(load), 1, NodeId::numbered(1), true);
         assert!(
             session.one_by_one(&Register.final_templates(1)[..1], &Stop::default(), true, |_| false).await

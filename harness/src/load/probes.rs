@@ -375,7 +375,7 @@ impl<'a> Prober<'a> {
             return idle.swap_remove(position).1;
         }
         idle.pop();
-        (self.load.connect)(node, true)
+        self.load.client(node, true)
     }
 
     fn result(

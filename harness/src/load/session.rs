@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use history::{Declined, Event, Nanos, NodeId, Process};
 use machine::wait::Deadline;
+use targets::access::Connections;
 use workloads::outcome::wrong_bytes;
 use workloads::template::Observed;
 use workloads::{Client, Completion, Invocation, Request, Template};
@@ -26,6 +27,8 @@ const MOST_PARTS: u32 = 1000;
 const PATIENT_PAUSE: Duration = Duration::from_millis(100);
 /// How long the attempts last at least, in election timeouts: a node that was healed last may refuse them for some.
 const PATIENT_TIMEOUTS: u32 = 10;
+/// How long a client that is refused again and again keeps its connections. Behind a load balancer a new one may reach another server.
+const REFUSED_CONNECTIONS: Nanos = Nanos::from_millis(1000);
 
 /// A worker's present process and its connection.
 pub(crate) struct Session {
@@ -39,6 +42,9 @@ pub(crate) struct Session {
     follow_hints: bool,
     /// `None` until the next operation needs it.
     client: Option<Box<dyn Client>>,
+    /// Those that are idle pass to its next client, and when they were last given up.
+    kept: Connections,
+    renewed: Nanos,
     /// Whether some of its clients wait for [late answers](late_answers), and whether the present one does.
     listens: bool,
     waits_longer: bool,
@@ -59,6 +65,8 @@ impl Session {
             home,
             follow_hints,
             client: None,
+            kept: Connections::default(),
+            renewed: Nanos::default(),
             listens: false,
             waits_longer: false,
             connections: 0,
@@ -151,7 +159,7 @@ impl Session {
                     load.responses.add(invocation.function(), result, response, (process, began));
                 }
 
-                // After an error the connection may be in any state.
+                // After an error the client may be in any state.
                 self.client = completion.is_ok().then_some(client);
                 completion
             }
@@ -171,6 +179,9 @@ impl Session {
 
         if !completion.is_ok() {
             machine::shortage::measure_descriptors();
+            if matches!(completion, Completion::Info(_)) || began >= self.renewed + REFUSED_CONNECTIONS {
+                self.renew(began);
+            }
         }
 
         self.observed.learn(invocation, &completion);
@@ -189,7 +200,16 @@ impl Session {
         let late_answers = self.load.late_answers.as_ref().filter(|_| is_chosen);
 
         self.waits_longer = late_answers.is_some();
-        late_answers.map_or(&self.load.connect, |late| &late.connect)(&self.home, self.follow_hints)
+        late_answers.map_or(&self.load.connect, |late| &late.connect)(
+            &self.home,
+            self.follow_hints,
+            &self.kept,
+        )
+    }
+
+    fn renew(&mut self, now: Nanos) {
+        self.kept = Connections::default();
+        self.renewed = now;
     }
 
     /// Performs an operation as a worker does. Returns whether it writes, and its result; `None` if it is skipped.
@@ -320,5 +340,6 @@ impl Session {
         self.process += self.stride;
         self.home = node;
         self.client = None;
+        self.renew(self.load.recorder.clock.now());
     }
 }

@@ -97,7 +97,7 @@ async fn read_all(load: &Arc<Load>, nodes: &[NodeId]) -> Vec<Operation> {
 async fn read(load: Arc<Load>, node: NodeId) -> Option<Operation> {
     let template = load.workload.final_templates(0).pop()?;
     let invocation = Observed::default().resolve(&template)?.for_target(&load.offers);
-    let mut client = (load.connect)(&node, true);
+    let mut client = load.client(&node, true);
     let call = load.recorder.clock.now();
     let Completion::Ok(output) = invocation.perform(&mut *client).await else { return None };
     Some(Operation {

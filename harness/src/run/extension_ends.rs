@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::watcher::SoFar;
 
 /// The pause between two checks as a multiple of the time of the last one, which takes processor time from the cluster.
-const PAUSE_FACTOR: u32 = 9;
+const PAUSE_FACTOR: u32 = 50;
 /// What the heal, the check and the report take.
 const CLOSING_TIME: Duration = Duration::from_secs(6);
 /// Final reads compete with each other, and with nodes that catch up.

@@ -4,6 +4,7 @@
 //! The requirements of the plan are assessed by the code that makes the verdict, from the files that the run writes. Each event
 //! of the history is read once. [`Ends`] has the reasons to stop before that.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
@@ -329,11 +330,15 @@ impl CoverageMeter {
     /// Measures the events up to the end of the file, or up to the first ones that are sufficient: coverage never decreases.
     fn measure(&mut self, events: &[RunEvent]) -> anyhow::Result<Vec<Measured>> {
         // More time does not help a fault that does not reach the server.
-        let mut futile = self.reach.as_ref().map(|reach| reach.unreached_faults()).unwrap_or_default();
-        futile.extend(self.chosen_faults.iter().filter(|_| self.ignores_chosen).cloned());
+        let reach = self.reach.clone();
+        let unreached = LazyCell::new(|| reach.map(|reach| reach.unreached_faults()).unwrap_or_default());
+        let mut futile = Vec::from_iter(self.chosen_faults.iter().filter(|_| self.ignores_chosen).cloned());
         futile.extend(self.only_upgrade.iter().filter(|upgrade| is_healed(upgrade, events)).cloned());
-        let is_futile = |need: &Need| match need {
-            Need::Verified(fault) | Need::Effect(fault) => futile.contains(fault),
+        let is_futile = |one: &Measured| match &one.need {
+            // Only a fault that is awaited is worth a look at the files of all nodes.
+            Need::Verified(fault) | Need::Effect(fault) => {
+                futile.contains(fault) || !one.is_met() && unreached.contains(fault)
+            }
             _ => false,
         };
 
@@ -342,8 +347,8 @@ impl CoverageMeter {
             let is_end = !self.read(FIRST_EVENTS.max(2 * self.pairing.operations().len()))?;
             let operations = self.pairing.operations();
             let mut measured = self.counted.measure(&self.info, operations, events, &[]);
-            measured.retain(|one| !is_futile(&one.need));
             measured.iter_mut().for_each(|one| self.ask_for_repeats(one));
+            measured.retain(|one| !is_futile(one));
             self.forget_unnoticed(&mut measured);
             if is_end || measured.iter().all(Measured::is_met) && self.unmet_by_faults(events).is_empty() {
                 return Ok(measured);

@@ -42,11 +42,13 @@ pub(super) struct Inode {
     /// A descriptor for reads and writes, after the first one.
     file: OnceLock<File>,
     image: SharedImage,
+    /// Its number, and the path that it had when that was last asked for.
+    place: Mutex<Option<(u64, PathBuf)>>,
 }
 
 impl Inode {
     fn new(handle: OwnedFd, image: SharedImage) -> Arc<Self> {
-        Arc::new(Self { handle, file: OnceLock::new(), image })
+        Arc::new(Self { handle, file: OnceLock::new(), image, place: Mutex::default() })
     }
 
     pub(super) fn child(&self, name: &OsStr, image: SharedImage) -> io::Result<Arc<Self>> {
@@ -64,7 +66,7 @@ impl Inode {
     }
 
     pub(super) fn stat(&self) -> io::Result<Stat> {
-        Ok(rustix::fs::statat(&self.handle, "", AtFlags::EMPTY_PATH)?)
+        Ok(rustix::fs::fstat(&self.handle)?)
     }
 
     /// A path to it that does not depend on its name.
@@ -307,9 +309,19 @@ impl Inodes {
 
     /// The current path of an inode from the root; `None` when it has none.
     pub(super) fn path(&self, inode: &Inode) -> Option<PathBuf> {
+        // Each fsync asks, and reading two links in `/proc` takes longer than all the rest of it.
+        let mut place = inode.place.lock();
+        if !place.as_ref().is_some_and(|(number, path)| self.is_at(*number, path)) {
+            *place = self.place_of(inode);
+        }
+        place.as_ref().map(|(_, path)| path.clone())
+    }
+
+    fn place_of(&self, inode: &Inode) -> Option<(u64, PathBuf)> {
         let (root, path) = (fs::read_link(self.root.path()).ok()?, fs::read_link(inode.path()).ok()?);
         let path = path.strip_prefix(root).ok()?.to_owned();
-        self.is_at(inode.stat().ok()?.st_ino, &path).then_some(path)
+        let number = inode.stat().ok()?.st_ino;
+        self.is_at(number, &path).then_some((number, path))
     }
 
     fn is_at(&self, number: u64, path: &Path) -> bool {

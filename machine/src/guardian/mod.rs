@@ -267,13 +267,15 @@ impl Guardian {
 
     /// Gives a host a network namespace, in which the node of this name is started. Returns a packet socket at the
     /// other end of its only cable: frames that are sent into it reach the host, and the frames of the host arrive
-    /// there. A UDP socket and a `NETLINK_SOCK_DIAG` socket in the namespace follow.
+    /// there. A UDP socket and a `NETLINK_SOCK_DIAG` socket in the namespace follow. Sockets in the namespace can also use the address
+    /// `guest`, which no interface shows.
     pub(crate) async fn attach(
         &self,
         host: &NodeId,
         addresses: &[HostAddress],
+        guest: Option<std::net::Ipv4Addr>,
     ) -> Result<[OwnedFd; 3], GuardianError> {
-        self.ask(Request::Attach { host: host.clone(), addresses: addresses.to_vec() })
+        self.ask(Request::Attach { host: host.clone(), addresses: addresses.to_vec(), guest })
             .await
             .map(|((), sockets)| sockets)
     }

@@ -11,6 +11,7 @@
 use std::fs::File;
 use std::io;
 use std::mem;
+use std::net::Ipv4Addr;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 
 use history::NodeId;
@@ -34,7 +35,12 @@ pub(super) struct Networks {
 
 impl Networks {
     /// Creates the namespace of a host; returns the sockets that [`super::Guardian::attach`] describes.
-    pub(super) fn attach(&mut self, host: NodeId, addresses: &[HostAddress]) -> Result<Vec<OwnedFd>, String> {
+    pub(super) fn attach(
+        &mut self,
+        host: NodeId,
+        addresses: &[HostAddress],
+        guest: Option<Ipv4Addr>,
+    ) -> Result<Vec<OwnedFd>, String> {
         if self.of(&host).is_some() {
             return Err(format!("{host} is attached already"));
         }
@@ -46,7 +52,7 @@ impl Networks {
         let namespace = new_namespace()?;
         let sockets = sys::open_in_child(3, &|| {
             enter(&namespace)?;
-            furnish(addresses, &far_name, hub)?;
+            furnish(addresses, guest, &far_name, hub)?;
             let udp = open_socket(AddressFamily::INET, SocketType::DGRAM, None)?;
             let diag = open_socket(AddressFamily::NETLINK, SocketType::RAW, Some(netlink::SOCK_DIAG))?;
             enter(hub)?;
@@ -94,10 +100,16 @@ fn enter(namespace: &OwnedFd) -> Result<(), String> {
 }
 
 /// Configures the current namespace.
-fn furnish(addresses: &[HostAddress], far_name: &str, hub: &OwnedFd) -> Result<(), String> {
+fn furnish(
+    addresses: &[HostAddress],
+    guest: Option<Ipv4Addr>,
+    far_name: &str,
+    hub: &OwnedFd,
+) -> Result<(), String> {
     let interfaces = Interfaces::open().context("cannot open NETLINK_ROUTE")?;
     let up = |name: &str, flags| interfaces.set_flags(interfaces.index(name)?, libc::IFF_UP | flags);
     up("lo", 0).context("cannot bring up lo")?;
+    guest.map(|guest| interfaces.add_local_route(guest)).transpose().context("cannot add a route")?;
 
     // As in Docker, a server needs no privilege for port 80. Where /proc/sys is read-only, such a server says what it lacks.
     let _ = std::fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");

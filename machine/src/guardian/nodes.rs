@@ -135,7 +135,7 @@ impl Nodes {
         if status.is_some() || !stopping.is_empty() {
             return Err(format!("{id} is ending"));
         }
-        Ok(tracer.arm(arming, &|| procfs::tree(name, identity.pid, own_pid())).err())
+        Ok(tracer.arm(arming, &|| procfs::tree(name, identity.pid, own_pid(), &[])).err())
     }
 
     pub(super) fn release(&mut self, id: &NodeId, disarms: bool) {
@@ -196,7 +196,7 @@ impl Nodes {
 
             // The number of a main process that has exited may belong to another process by now.
             let read = if node.status.is_some() { procfs::strays } else { procfs::tree };
-            let tree = read(&node.name, node.identity.pid, own_pid());
+            let tree = read(&node.name, node.identity.pid, own_pid(), &[]);
             let fresh: Vec<Identity> = tree.difference(&reached).copied().collect();
 
             if fresh.is_empty() {
@@ -256,7 +256,7 @@ impl Nodes {
     pub(super) fn catch_up(&mut self) -> Vec<GuardianEvent> {
         let mut events = Vec::new();
         for Node { name, identity, tracer, .. } in &mut self.nodes {
-            let of_node = tracer.catch_up(&|| procfs::tree(name, identity.pid, own_pid()));
+            let of_node = tracer.catch_up(&|| procfs::tree(name, identity.pid, own_pid(), &[]));
             events.extend(of_node.into_iter().map(|event| GuardianEvent::Site(name.clone(), event)));
         }
         events
@@ -268,7 +268,7 @@ impl Nodes {
         for node in self.nodes.iter_mut().filter(|node| node.status.is_some()) {
             node.stopping.retain(Identity::exists);
             if !node.is_outlived && node.stopping.is_empty() {
-                let strays = procfs::strays(&node.name, node.identity.pid, own_pid());
+                let strays = procfs::strays(&node.name, node.identity.pid, own_pid(), &[]);
                 strays.iter().for_each(|process| _ = process.signal(Signal::KILL));
                 node.dying.extend(strays);
             }

@@ -205,7 +205,9 @@ impl Server {
                 let set = if are_present { add_mounts } else { remove_mounts };
                 (set(main.as_fd(), &mounts)?.into(), Vec::new())
             }
-            Request::Attach { host, addresses } => (Value::Null, self.networks.attach(host, &addresses)?),
+            Request::Attach { host, addresses, guest } => {
+                (Value::Null, self.networks.attach(host, &addresses, guest)?)
+            }
             Request::Sockets { host, count } => (Value::Null, self.networks.sockets(&host, count)?),
         })
     }

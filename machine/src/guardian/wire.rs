@@ -267,6 +267,7 @@ pub(super) enum Request {
     Attach {
         host: NodeId,
         addresses: Vec<HostAddress>,
+        guest: Option<std::net::Ipv4Addr>,
     },
     /// Opens TCP sockets in the network namespace of a host, and sends them.
     Sockets {

@@ -23,6 +23,7 @@
 mod audit;
 mod connections;
 mod endpoint;
+mod entrance;
 mod messages;
 pub(crate) mod netlink;
 mod probe;
@@ -49,6 +50,7 @@ use tokio::task::JoinSet;
 
 pub use self::switch::Addresses;
 use crate::process::{Processes, Registry};
+use entrance::Listener;
 use proxy::{Attribution, Proxy, Upstream};
 use router::Network;
 use switch::Switch;
@@ -58,6 +60,7 @@ pub use audit::{Bypass, audit_until};
 pub(crate) use connections::WeakLinks;
 pub use connections::{LinkService, RoundTrip, Silent};
 pub use endpoint::{CLIENTS, Endpoint, Link};
+pub use entrance::{Entrances, MemoryStream};
 pub use netlink::SockDiag;
 pub use probe::ProbeEnds;
 pub use proxy::Unattributed;
@@ -256,11 +259,13 @@ impl Links {
         if let Some(upstreams) = &mut *self.0.upstreams.lock() {
             upstreams.push((upstream, node.clone()));
         }
-        let (listener, address) = bind(at).await?;
+        let is_for_clients = matches!(attribution, Attribution::Always(Endpoint::Clients));
+        let listener = Listener::bind(at, is_for_clients.then_some(self.entrances())).await?;
+        let address = listener.address;
+
         // While the listener is closed, the kernel may assign an ephemeral port to another socket.
         let is_existing = self.0.table.existing.lock().contains_key(node);
-        let refuses =
-            at.port() != 0 && !is_existing && matches!(attribution, Attribution::Always(Endpoint::Clients));
+        let refuses = at.port() != 0 && !is_existing && is_for_clients;
         let proxy = Proxy {
             refuses,
             destination: node.clone(),

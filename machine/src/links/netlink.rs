@@ -8,6 +8,7 @@
 //! while it is open, so it must follow right after the accept. Sockets without a process (closed, or waiting in a
 //! backlog) have inode 0.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::mem::MaybeUninit;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -30,6 +31,7 @@ const CREATE: libc::c_int = NLM_F_CREATE | NLM_F_EXCL;
 const VETH_INFO_PEER: u16 = 1;
 const SOCK_DIAG_BY_FAMILY: u16 = 20;
 const TCP_ESTABLISHED: u32 = 1;
+const TCP_LISTEN: u32 = 10;
 const ALL_STATES: u32 = u32::MAX;
 /// `nlmsghdr`: length, type, flags, sequence number, port.
 const HEADER_BYTES: usize = 16;
@@ -89,6 +91,17 @@ impl Interfaces {
         self.ask(libc::RTM_NEWADDR, CREATE, &[&network, &index.to_ne_bytes(), &addresses])
     }
 
+    /// `ip route add local ADDRESS dev lo`. Servers that look for their own address among the interfaces do not find this one.
+    pub(crate) fn add_local_route(&self, address: Ipv4Addr) -> io::Result<()> {
+        // `rtmsg`: the family, the prefixes of destination and source and the type of service; then the kind of route, and no flags.
+        let network = [libc::AF_INET as u8, 32, 0, 0];
+        let kind = [libc::RT_TABLE_LOCAL, libc::RTPROT_STATIC, libc::RT_SCOPE_HOST, libc::RTN_LOCAL];
+
+        let destination = attribute(libc::RTA_DST, &address.octets());
+        let interface = attribute(libc::RTA_OIF, &self.index("lo")?.to_ne_bytes());
+        self.ask(libc::RTM_NEWROUTE, CREATE, &[&network, &kind, &[0; 4], &destination, &interface])
+    }
+
     fn ask(&self, kind: u16, flags: libc::c_int, parts: &[&[u8]]) -> io::Result<()> {
         let answer = ask(&self.0, &request(kind, NLM_F_ACK | flags, parts))?;
         match messages(&answer).next() {
@@ -98,7 +111,7 @@ impl Interfaces {
     }
 }
 
-/// One end of an established connection.
+/// One end of a connection, or a socket that listens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Connection {
     pub(crate) local: SocketAddr,
@@ -151,9 +164,21 @@ impl SockDiag {
 
     /// All established TCP connections of this network namespace, with both ends.
     pub(crate) fn established(&self) -> io::Result<Vec<Connection>> {
+        self.in_state(TCP_ESTABLISHED)
+    }
+
+    /// The inodes of the sockets that accept connections to an address.
+    pub(crate) fn listening_at(&self, address: SocketAddr) -> io::Result<BTreeSet<u64>> {
+        let accepts = |Connection { local, .. }: &Connection| {
+            local.port() == address.port() && (local.ip() == address.ip() || local.ip().is_unspecified())
+        };
+        Ok(self.in_state(TCP_LISTEN)?.into_iter().filter(accepts).map(|socket| socket.inode).collect())
+    }
+
+    fn in_state(&self, state: u32) -> io::Result<Vec<Connection>> {
         let (socket, mut found) = (self.0.lock(), Vec::new());
         'families: for family in [libc::AF_INET, libc::AF_INET6] {
-            let mut part = ask(&socket, &question(family, NLM_F_DUMP, 1 << TCP_ESTABLISHED, [NO_PEER; 2]))?;
+            let mut part = ask(&socket, &question(family, NLM_F_DUMP, 1 << state, [NO_PEER; 2]))?;
             while !part.is_empty() {
                 for (kind, body) in messages(&part) {
                     match kind {

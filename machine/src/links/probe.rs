@@ -21,8 +21,9 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
+use super::entrance::Socket;
 use super::messages::frame;
-use super::proxy::{Route, Socket};
+use super::proxy::Route;
 use super::series::{Arrival, LABEL_BYTES, Receiver, Series, SeriesProbe, read_label};
 use super::{ANY_PORT, Links, bind};
 use crate::links::Link;

@@ -9,13 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::{Framing, NodeId};
-use tokio::io::{AsyncReadExt, Interest};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::io::{AsyncReadExt, split};
+use tokio::net::TcpStream;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{sleep, timeout};
 
+use super::entrance::{Accepted, Listener, Socket};
 use super::pump::{Pump, PumpEnd};
-use super::table::{LinkView, Table, notified};
+use super::table::{LinkView, Table, notified, seldom};
 use crate::links::netlink::SockDiag;
 use crate::links::switch::Switch;
 use crate::links::{Endpoint, Link};
@@ -74,17 +75,19 @@ pub(super) struct Proxy {
 
 impl Proxy {
     /// Accepts until the task is aborted, which resets all open connections.
-    pub(super) async fn serve(self: Arc<Self>, mut listener: TcpListener) {
+    pub(super) async fn serve(self: Arc<Self>, mut listener: Listener) {
         let mut connections = JoinSet::new();
         loop {
             tokio::select! {
                 accepted = listener.accept() => match accepted {
-                    Ok((stream, peer)) => _ = connections.spawn(Arc::clone(&self).admit(stream, peer)),
+                    Ok(Accepted::Tcp(stream, peer)) => _ = connections.spawn(Arc::clone(&self).admit(stream, peer)),
+                    Ok(Accepted::Memory(client)) => _ = connections.spawn(self.route(Endpoint::Clients, true).serve(client)),
                     Err(error) => rest_after(&error).await,
                 },
                 Some(ended) = connections.join_next() => {
                     propagate_panic(ended);
-                    if self.refuses && self.is_down() && let Ok(at) = listener.local_addr() {
+                    if self.refuses && self.is_down() {
+                        let at = listener.address;
                         drop(listener);
                         listener = self.listen_again(at).await;
                     }
@@ -94,14 +97,14 @@ impl Proxy {
     }
 
     /// Waits until the node is up, or the link is held.
-    async fn listen_again(&self, at: SocketAddr) -> TcpListener {
+    async fn listen_again(&self, at: SocketAddr) -> Listener {
         let (clients, _) = self.table.views(&Link::new(Endpoint::Clients, &self.destination), false);
         while self.is_down() {
             sleep(DOWN_INTERVAL).await;
             clients.tracker.port_is_closed();
         }
         loop {
-            match TcpListener::bind(at).await {
+            match Listener::bind(at, Some(&self.table.entrances)).await {
                 Ok(listener) => return listener,
                 Err(error) => rest_after(&error).await,
             }
@@ -119,13 +122,14 @@ impl Proxy {
         let is_known = matches!(self.attribution, Attribution::Always(_));
         let inode = if is_known { Ok(None) } else { self.inode(&stream, peer) };
         async move {
-            let (client, node) = (Socket::new(stream), &self.destination);
+            let node = &self.destination;
             let source = match (&self.attribution, inode) {
                 (Attribution::Always(source), _) => Ok(Some(source.clone())),
-                (_, Ok(Some(inode))) => self.owner(inode, &client.stream, peer).await,
+                (_, Ok(Some(inode))) => self.owner(inode, &stream, peer).await,
                 (_, Ok(None)) => Ok(None),
                 (_, Err(error)) => Err(format!("{peer} connected to {node}: {error}")),
             };
+            let client = Socket::new(stream);
             let (source, is_counted) = match source {
                 Ok(Some(source)) => (source, true),
                 // It closed before its source was found. Without a fault the source makes no difference.
@@ -133,11 +137,15 @@ impl Proxy {
                 Ok(None) => return,
                 Err(detail) => return self.table.report_unattributed(detail),
             };
-            let link = Link::new(source, node);
-            let address = self.table.existing.lock().get(node).copied().unwrap_or(self.upstream.address);
-            let upstream = Upstream { address, ..self.upstream.clone() };
-            Route::new(&self.table, &link, upstream, self.framing, !is_counted).serve(client).await;
+            self.route(source, is_counted).serve(client).await;
         }
+    }
+
+    fn route(&self, source: Endpoint, is_counted: bool) -> Route {
+        let node = &self.destination;
+        let address = self.table.existing.lock().get(node).copied().unwrap_or(self.upstream.address);
+        let upstream = Upstream { address, ..self.upstream.clone() };
+        Route::new(&self.table, &Link::new(source, node), upstream, self.framing, !is_counted)
     }
 
     /// The endpoint that holds the client's socket; `None` if it was closed, or its process killed, during the search.
@@ -231,27 +239,6 @@ pub(super) struct Route {
     seed: u64,
 }
 
-/// A socket that is reset when it is dropped, unless it was closed in order.
-pub(super) struct Socket {
-    stream: TcpStream,
-    orderly: bool,
-}
-
-impl Socket {
-    pub(super) fn new(stream: TcpStream) -> Self {
-        Self { stream, orderly: false }
-    }
-}
-
-impl Drop for Socket {
-    fn drop(&mut self) {
-        if !self.orderly {
-            // This fails only on a broken socket.
-            let _ = self.stream.set_zero_linger();
-        }
-    }
-}
-
 impl Route {
     /// The route of a connection that the source of a link opens. Clients do not send the messages of nodes.
     pub(super) fn new(
@@ -270,13 +257,13 @@ impl Route {
         let (mut forth, mut back) = (self.forth.resets.clone(), self.back.resets.clone());
         let tracker = self.forth.tracker.clone();
         let id = self.seed;
-        tracker.opened(id, client.stream.local_addr().map_or(0, |address| address.port()));
+        tracker.opened(id, client.stream.local_port());
         let _closed = OnDrop(|| tracker.closed(id));
 
         tokio::select! {
             biased;
-            () = notified(&mut forth) => {}
-            () = notified(&mut back) => {}
+            () = seldom(notified(&mut forth)) => {}
+            () = seldom(notified(&mut back)) => {}
             () = self.establish(client) => return,
         }
         self.forth.counters.lock().resets += 1;
@@ -303,7 +290,7 @@ impl Route {
                 self.back.opened().await;
             }
             // Only after a wait: a connection that did not have to wait and is closed by now has sent everything.
-            if gave_up(&client.stream).await {
+            if client.stream.is_closed_by_peer() {
                 return;
             }
         }
@@ -316,9 +303,9 @@ impl Route {
         let (mut forth, mut back) = (self.forth.clone(), self.back.clone());
         let (source, destination, view) = tokio::select! {
             biased;
-            () = forth.halved() => (client, server, &mut forth),
-            () = back.halved() => (server, client, &mut back),
-            orderly = self.exchange(&mut client.stream, &mut server.stream) => {
+            () = seldom(forth.halved()) => (client, server, &mut forth),
+            () = seldom(back.halved()) => (server, client, &mut back),
+            orderly = self.exchange(&mut client, &mut server) => {
                 (client.orderly, server.orderly) = (orderly, orderly);
                 return;
             }
@@ -329,12 +316,9 @@ impl Route {
     }
 
     /// Moves bytes in both directions until both streams end; `false` if one of the sockets fails before.
-    async fn exchange(&self, client: &mut TcpStream, server: &mut TcpStream) -> bool {
-        if client.set_nodelay(true).and(server.set_nodelay(true)).is_err() {
-            return false;
-        }
-        let (from_client, to_client) = client.split();
-        let (from_server, to_server) = server.split();
+    async fn exchange(&self, client: &mut Socket, server: &mut Socket) -> bool {
+        let (from_client, to_client) = split(&mut *client.stream);
+        let (from_server, to_server) = split(&mut *server.stream);
         let requests = Pump::new(self.forth.clone(), self.framing, self.seed).of_connection(self.seed);
         let replies = Pump::new(self.back.clone(), None, !self.seed).replying_to(&requests);
         let forth = requests.run(from_client, to_server);
@@ -360,12 +344,6 @@ async fn outlive(mut end: Socket, view: &mut LinkView) {
         () = view.mended() => {}
         () = swallow => {}
     }
-}
-
-/// Whether the client closed during the wait.
-async fn gave_up(client: &TcpStream) -> bool {
-    let known = timeout(Duration::ZERO, client.ready(Interest::READABLE)).await;
-    matches!(known, Ok(Ok(readiness)) if readiness.is_read_closed())
 }
 
 /// Updates a counter at the end of a scope, also when a reset cancels it.

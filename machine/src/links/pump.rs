@@ -8,6 +8,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::num::NonZeroU32;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -16,12 +17,13 @@ use futures_util::FutureExt;
 use history::Framing;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::sync::watch::Receiver;
 use tokio::time::{Instant, sleep_until};
 
 use super::messages::Messages;
 use super::replies::{HOLD_PERIOD, Loss, Replies};
 use super::rule::Rule;
-use super::table::{LinkView, notified};
+use super::table::{LinkView, notified, seldom};
 use crate::rng::SeededRng;
 
 /// The maximum size of the queue. At a delay of 300 ms it allows 13 MB/s.
@@ -149,8 +151,9 @@ impl Pump {
         mut destination: impl AsyncWrite + Unpin,
     ) -> Result<PumpEnd, Reset> {
         let mut buffer = Vec::with_capacity(READ_BYTES);
+        let mut change = pin!(seldom(next_change(self.view.rule.clone(), self.view.closes.clone())));
         loop {
-            let rule = *self.view.rule.borrow_and_update();
+            let rule = *self.view.rule.borrow();
             self.take_due_messages(rule);
             self.count_held(rule);
             let front = self.front(rule);
@@ -172,10 +175,13 @@ impl Pump {
             tokio::select! {
                 // A cut applies before the next byte, and the queue is written before more is read.
                 biased;
-                changed = self.view.rule.changed() => changed.map_err(|_| Reset)?,
-                () = notified(&mut self.view.closes) => {
-                    // A stream that the source did not end is not delayed.
-                    self.end(Piece::End, Rule { end_delay: Duration::ZERO, ..rule });
+                changed = &mut change => {
+                    let (rules, closes, is_closed) = changed?;
+                    change.set(seldom(next_change(rules, closes)));
+                    if is_closed {
+                        // A stream that the source did not end is not delayed.
+                        self.end(Piece::End, Rule { end_delay: Duration::ZERO, ..rule });
+                    }
                 }
                 wrote = write_front(&mut self.queue, self.quantum, &mut destination), if matches!(front, Front::Due) => {
                     if let Some(end) = self.wrote(wrote) {
@@ -339,6 +345,19 @@ impl Pump {
             Piece::Reset => Some(Err(Reset)),
         }
     }
+}
+
+/// Waits for another rule, or until the connection is to be closed. Returns its arguments for the next wait, and whether it was a close.
+async fn next_change(
+    mut rules: Receiver<Rule>,
+    mut closes: Receiver<()>,
+) -> Result<(Receiver<Rule>, Receiver<()>, bool), Reset> {
+    let is_closed = tokio::select! {
+        biased;
+        changed = rules.changed() => changed.map(|()| false).map_err(|_| Reset)?,
+        () = notified(&mut closes) => true,
+    };
+    Ok((rules, closes, is_closed))
 }
 
 fn queue_limit(rule: Rule) -> usize {

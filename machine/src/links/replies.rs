@@ -18,8 +18,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::entrance::Socket;
 use super::probe::accept_from;
-use super::proxy::{Route, Socket};
+use super::proxy::Route;
 use super::table::LinkView;
 use super::{ANY_PORT, Links, bind};
 use crate::links::{Link, Rule};

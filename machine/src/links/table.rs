@@ -6,12 +6,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use history::NodeId;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::Links;
 use super::connections::{Connections, Faults, Tracker};
+use super::entrance::Entrances;
 use super::pump::Meter;
 use super::rule::{FaultId, Rule};
 use super::switch::Backoffs;
@@ -88,6 +91,7 @@ pub(super) struct Table {
     before_load: OnceLock<BTreeMap<Link, LinkStats>>,
     /// The present addresses of nodes that the run has not started.
     pub(super) existing: Mutex<BTreeMap<NodeId, SocketAddr>>,
+    pub(super) entrances: Entrances,
     next_seed: AtomicU64,
     tap: Arc<Tap>,
     operations: OpenOperations,
@@ -259,6 +263,11 @@ impl Links {
         &self.0.table.operations
     }
 
+    /// Where the clients inside this process connect.
+    pub fn entrances(&self) -> &Entrances {
+        &self.0.table.entrances
+    }
+
     /// What triggers see of the cluster.
     pub fn tap(&self) -> &Arc<Tap> {
         &self.0.table.tap
@@ -356,6 +365,12 @@ impl LinkView {
     pub(super) async fn mended(&mut self) {
         let _ = self.rule.wait_for(|rule| !rule.half_open).await;
     }
+}
+
+/// The same future, but it is polled only when it has been woken itself. A connection waits for several rare events, and is woken for
+/// each message.
+pub(super) async fn seldom<T>(future: impl Future<Output = T>) -> T {
+    FuturesUnordered::from_iter([future]).next().await.expect("invariant: it has a future")
 }
 
 /// Waits until the connections of a pair are reset, or closed.

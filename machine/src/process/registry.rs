@@ -6,12 +6,14 @@
 //! them during a fault, so the search starts where it is cheapest.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use history::NodeId;
 use parking_lot::{Mutex, RwLock};
 
-use crate::links::Endpoint;
+use crate::links::{Endpoint, SockDiag};
 use crate::procfs::{self, Identity};
 
 /// Neither a pid nor a session.
@@ -25,6 +27,7 @@ pub struct Registry {
     /// The process that adopts orphans of nodes; 0 if there is none.
     guardian: i32,
     mains: Arc<RwLock<Vec<(NodeId, i32)>>>,
+    networks: Arc<RwLock<BTreeMap<NodeId, Arc<SockDiag>>>>,
     /// The pids and descriptors at which sockets were found, the latest first.
     recent: Arc<Mutex<Vec<(i32, i32)>>>,
     /// By the main process of a node: the commands that run inside it, or have ended with it.
@@ -44,8 +47,23 @@ impl Registry {
 
     /// All processes of a node at this moment.
     pub fn tree(&self, node: &NodeId) -> BTreeSet<Identity> {
-        let main = self.mains.read().iter().find(|(other, _)| other == node).map(|(_, main)| *main);
-        main.map(|main| procfs::tree(node, main, self.guardian)).unwrap_or_default()
+        let mains = self.mains.read().clone();
+        let pids = Vec::from_iter(mains.iter().map(|(_, main)| *main));
+        let own = mains.iter().find(|(other, _)| other == node);
+        own.map(|(_, main)| procfs::tree(node, *main, self.guardian, &pids)).unwrap_or_default()
+    }
+
+    /// The node has a network of its own, whose sockets this lists.
+    pub(crate) fn set_network(&self, node: &NodeId, network: Arc<SockDiag>) {
+        self.networks.write().insert(node.clone(), network);
+    }
+
+    /// The inodes of the sockets that accept connections to an address, in the network of a node.
+    pub(super) fn listening_sockets(&self, node: &NodeId, address: SocketAddr) -> io::Result<BTreeSet<u64>> {
+        match self.networks.read().get(node) {
+            Some(network) => network.listening_at(address),
+            None => SockDiag::open()?.listening_at(address),
+        }
     }
 
     /// The node that holds a socket.
@@ -97,8 +115,8 @@ impl Registry {
 
         // The guardian runs `init` under the name of the clients, which have no main process.
         let clients = NodeId(Endpoint::Clients.to_string());
-        let mut programs = procfs::strays(&clients, NO_PROCESS, self.guardian);
-        programs.extend(procfs::strays(&crate::guardian::commands_host(), NO_PROCESS, self.guardian));
+        let mut programs = procfs::strays(&clients, NO_PROCESS, self.guardian, &[]);
+        programs.extend(procfs::strays(&crate::guardian::commands_host(), NO_PROCESS, self.guardian, &[]));
 
         programs.extend(procfs::with_descendants(children));
         programs.iter().any(|program| procfs::sockets(program.pid).contains(&inode))

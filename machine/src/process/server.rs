@@ -82,7 +82,9 @@ impl Processes {
     }
 
     pub(super) fn listening_sockets(&self, node: &NodeId, address: SocketAddr) -> BTreeSet<u64> {
-        self.identity(node).map(|main| procfs::listening_sockets(main.pid, address)).unwrap_or_default()
+        self.identity(node)
+            .and_then(|_| self.registry().listening_sockets(node, address).ok())
+            .unwrap_or_default()
     }
 
     pub(super) fn holders(&self, node: &NodeId, sockets: &BTreeSet<u64>) -> Vec<Identity> {

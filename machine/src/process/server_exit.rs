@@ -4,10 +4,12 @@
 //! go below a master, and a server may fork or hand its socket to a successor.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
 use history::{Caveat, Nanos, NodeId, ServerExit};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use tokio::time::Instant;
 
 use super::Processes;
@@ -16,6 +18,8 @@ use crate::guardian::ExitClass;
 use crate::procfs::Identity;
 
 const PERIOD: Duration = Duration::from_millis(100);
+/// The most holders for which a watch spends descriptors.
+const MOST_PINNED: usize = 4;
 
 /// The sockets on which a node listens for clients, and the processes that hold them.
 #[derive(Debug, Default)]
@@ -28,10 +32,28 @@ pub(super) struct Listeners {
 struct Watch {
     main: Identity,
     listeners: Listeners,
+    /// The main process and the holders, as they were at the last look.
+    pinned: Option<Vec<OwnedFd>>,
     /// Whether a fault concerned the node at the last look. Its heal may come before the next one.
     was_disturbed: bool,
     /// It is not recorded yet, because the command of the node may be about to exit too, which is the better evidence.
     exit: Option<ServerExit>,
+}
+
+impl Watch {
+    fn pin(&mut self) {
+        let Listeners { holders, .. } = &self.listeners;
+        let all = holders.iter().filter(|holder| **holder != self.main).chain([&self.main]);
+        let is_steady = self.exit.is_none() && (1..=MOST_PINNED).contains(&holders.len());
+        self.pinned = is_steady.then(|| all.map(Identity::pinned).collect()).flatten();
+    }
+
+    /// The descriptor of a process becomes readable when that has exited (`pidfd_open(2)`).
+    fn is_unchanged(&self) -> bool {
+        let Some(pinned) = &self.pinned else { return false };
+        let mut processes = Vec::from_iter(pinned.iter().map(|process| PollFd::new(process, PollFlags::IN)));
+        poll(&mut processes, Some(&Timespec::default())) == Ok(0)
+    }
 }
 
 /// Records the open exits when the watching ends.
@@ -94,10 +116,18 @@ impl Watcher {
             if !is_ending(processes, node)
                 && let Some((main, listeners)) = processes.take_listeners(node)
             {
-                self.watches.insert(node.clone(), Watch { main, listeners, was_disturbed, exit: None });
+                self.watches
+                    .insert(node.clone(), Watch { main, listeners, pinned: None, was_disturbed, exit: None });
             }
             return;
         };
+
+        // This is the usual case, ten times a second, and so needs no file of `/proc`.
+        if watch.is_unchanged() && !is_ending(processes, node) {
+            watch.was_disturbed = was_disturbed;
+            processes.take_listeners(node);
+            return;
+        }
 
         let has_exited = watch.exit.is_none() && watch.listeners.have_ended(|| processes.listeners(node));
 
@@ -125,6 +155,7 @@ impl Watcher {
             watch.listeners = processes.listeners(node);
         }
         watch.was_disturbed = was_disturbed;
+        watch.pin();
 
         if let Some(exit) = watch.exit.take_if(|_| !watch.listeners.holders.is_empty()) {
             processes.modify(node, |state| state.server_exit = None);

@@ -86,7 +86,7 @@ impl Destination {
 
         let mut response = Vec::new();
         let exchange = async {
-            let mut stream = self.tcp().await?;
+            let mut stream = self.connect_without_tls().await?;
             stream.write_all(request.as_bytes()).await?;
             stream.read_buf(&mut response).await
         };

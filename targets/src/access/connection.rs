@@ -3,39 +3,62 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use history::NodeId;
 use internal::cluster::moved_port;
 use parking_lot::Mutex;
-use reqwest::header::{HOST, HeaderMap, HeaderValue};
-use reqwest::{Method, RequestBuilder, Url};
+use reqwest::Url;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use super::http_server::{Idle, ServerKey};
 use super::{Access, Host, Hosts, Login};
-use crate::http;
 
 const HANDSHAKE_LIMIT: Duration = Duration::from_secs(5);
 
 /// A connection with or without TLS. Writes have to be flushed.
-pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
+pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + Sync> Stream for S {}
+
+/// Connects to a proxy of the run without the kernel, if one listens at this address.
+pub type Shortcut = dyn Fn(SocketAddr) -> Option<Box<dyn Stream>> + Send + Sync;
+
+/// The connections of a worker. They outlast its clients, so a refusal need not cost an idle HTTP connection. Clones share them.
+#[derive(Clone, Default, derive_more::Debug)]
+pub struct Connections {
+    #[debug(skip)]
+    shortcut: Option<Arc<Shortcut>>,
+    idle: Arc<Mutex<BTreeMap<ServerKey, Idle>>>,
+}
+
+impl Connections {
+    #[must_use]
+    pub fn through(&self, shortcut: Arc<Shortcut>) -> Self {
+        Self { shortcut: Some(shortcut), idle: self.idle.clone() }
+    }
+}
 
 /// Turns the addresses of a run into destinations. The default is for nodes that it starts without TLS.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Connector {
     pub(crate) access: Arc<Access>,
     pub(crate) hosts: Hosts,
+    pub(super) connections: Option<Connections>,
 }
 
 impl Connector {
+    /// The same for one client.
+    pub(crate) fn with(&self, connections: &Connections) -> Self {
+        Self { connections: Some(connections.clone()), ..self.clone() }
+    }
+
     pub(crate) fn to(&self, node: &NodeId, route: SocketAddr) -> Destination {
         Destination {
             address: self.hosts.current(node, route),
@@ -56,6 +79,7 @@ impl Connector {
             other_port: None,
             uses_tls: self.access.clients_use_tls,
             access: self.access.clone(),
+            connections: self.connections.clone(),
         }
     }
 
@@ -77,6 +101,7 @@ pub struct Destination {
     /// A port of the node other than that for clients.
     other_port: Option<u16>,
     access: Arc<Access>,
+    connections: Option<Connections>,
 }
 
 impl From<SocketAddr> for Destination {
@@ -109,14 +134,10 @@ impl Destination {
         self.access.tls.options.server_name.clone().unwrap_or_else(|| self.host())
     }
 
-    /// The value of the header `Host`, unless the URL gives it.
+    /// The name and the port of an existing node.
     pub(super) fn authority(&self) -> Option<String> {
         let host = self.host.as_ref()?;
-        let name = bracketed(host.name());
-        let port = self.other_port.unwrap_or(host.address().port());
-
-        let usual_port = if self.uses_tls { 443 } else { 80 };
-        Some(if port == usual_port { name } else { format!("{name}:{port}") })
+        Some(self.with_port(host.name(), self.other_port.unwrap_or(host.address().port())))
     }
 
     /// The port and scheme of a URL, if it names this node. The port for clients has TLS if they use it.
@@ -138,17 +159,22 @@ impl Destination {
         self.access.tls.config(&self.server_name())
     }
 
-    pub(crate) async fn tcp(&self) -> io::Result<TcpStream> {
+    pub(crate) async fn connect_without_tls(&self) -> io::Result<Box<dyn Stream>> {
+        let shortcut = self.connections.as_ref().and_then(|connections| connections.shortcut.as_ref());
+        if let Some(stream) = shortcut.and_then(|shortcut| shortcut(self.address)) {
+            return Ok(stream);
+        }
+
         let stream = TcpStream::connect(self.address).await?;
         stream.set_nodelay(true)?;
-        Ok(stream)
+        Ok(Box::new(stream))
     }
 
     /// Returns after the handshake, so an error means that no request was sent.
     pub(crate) async fn connect(&self) -> io::Result<Box<dyn Stream>> {
-        let stream = self.tcp().await?;
+        let stream = self.connect_without_tls().await?;
         if !self.uses_tls {
-            return Ok(Box::new(stream));
+            return Ok(stream);
         }
 
         let name = ServerName::try_from(self.server_name()).map_err(io::Error::other)?;
@@ -156,20 +182,42 @@ impl Destination {
         Ok(Box::new(connector.connect(name, stream).await?))
     }
 
-    /// The host in URLs, which reqwest uses for SNI; `None` for the IP address of the connection.
-    fn url_host(&self) -> Option<String> {
-        self.uses_tls.then(|| self.server_name()).filter(|name| name.parse::<IpAddr>().is_err())
+    /// The value of the header `Host`.
+    pub(super) fn host_header(&self) -> String {
+        self.authority().unwrap_or_else(|| {
+            let name = if self.uses_tls { self.server_name() } else { self.host() };
+            self.with_port(&name, self.address.port())
+        })
     }
 
-    fn origin(&self) -> String {
-        let scheme = if self.uses_tls { "https" } else { "http" };
-        match self.url_host() {
-            Some(name) => format!("{scheme}://{name}:{}", self.address.port()),
-            None => format!("{scheme}://{}", self.address),
-        }
+    fn with_port(&self, host: &str, port: u16) -> String {
+        let name = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
+        let usual_port = if self.uses_tls { 443 } else { 80 };
+        if port == usual_port { name } else { format!("{name}:{port}") }
     }
 
-    fn is_plain(&self) -> bool {
+    /// The path in the URL of an existing node.
+    pub(super) fn base_path(&self) -> String {
+        let path = self.login().database.as_ref().filter(|_| self.other_port.is_none());
+        path.map(|path| format!("/{path}")).unwrap_or_default()
+    }
+
+    /// A password for connections with TLS does not go to a status port without it.
+    pub(super) fn safe_login(&self) -> Login {
+        let is_safe = self.uses_tls || !self.access.clients_use_tls;
+        if is_safe { self.login().clone() } else { Login::default() }
+    }
+
+    pub(super) fn key(&self) -> ServerKey {
+        (self.address, self.authority(), self.uses_tls, self.other_port.is_none())
+    }
+
+    pub(super) fn idle(&self) -> Idle {
+        let kept = |connections: &Connections| connections.idle.lock().entry(self.key()).or_default().clone();
+        self.connections.as_ref().map(kept).unwrap_or_default()
+    }
+
+    pub(super) fn is_plain(&self) -> bool {
         self.host.is_none() && !self.uses_tls
     }
 
@@ -177,137 +225,5 @@ impl Destination {
     /// many handshakes at once take longer than that limit, and clients that gave up together would begin again together.
     pub(crate) fn handshake_limit(&self) -> Duration {
         if self.uses_tls { HANDSHAKE_LIMIT } else { Duration::ZERO }
-    }
-
-    fn http_client(&self, timeout: Duration, handshake: Duration) -> reqwest::Client {
-        if self.is_plain() {
-            return http::client(timeout);
-        }
-
-        // A handshake that hangs must end before the request does, or its outcome would count as unknown.
-        let mut builder = http::builder(timeout).connect_timeout(handshake + timeout * 3 / 4);
-        if self.uses_tls {
-            builder = builder.tls_backend_preconfigured(self.tls_config());
-        }
-        if let Some(name) = self.url_host() {
-            builder = builder.resolve(&name, self.address);
-        }
-        if let Some(host) = self.authority().and_then(|host| HeaderValue::try_from(host).ok()) {
-            builder = builder.default_headers(HeaderMap::from_iter([(HOST, host)]));
-        }
-        builder.build().expect("invariant: the TLS configuration is complete")
-    }
-
-    pub(crate) fn http(&self, timeout: Duration) -> HttpServer {
-        let handshake = self.handshake_limit();
-        let first_limit = Arc::new(Mutex::new(self.uses_tls.then_some(timeout + handshake)));
-        HttpServer { first_limit, ..self.served_by(self.http_client(timeout, handshake)) }
-    }
-
-    fn served_by(&self, client: reqwest::Client) -> HttpServer {
-        let mut base = self.origin();
-        if let Some(path) = self.login().database.as_ref().filter(|_| self.other_port.is_none()) {
-            base = format!("{base}/{path}");
-        }
-
-        // A password for connections with TLS does not go to a status port without it.
-        let is_safe = self.uses_tls || !self.access.clients_use_tls;
-        let login = if is_safe { self.login().clone() } else { Login::default() };
-        HttpServer { client, base, login, first_limit: Arc::default() }
-    }
-}
-
-/// A host as it stands before a port.
-fn bracketed(host: &str) -> String {
-    if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
-}
-
-/// Makes HTTP requests to one node. Clones share their connection.
-#[derive(Debug, Clone)]
-pub(crate) struct HttpServer {
-    pub(crate) client: reqwest::Client,
-    /// The URL up to the path of a request.
-    pub(crate) base: String,
-    pub(crate) login: Login,
-    /// The time limit of the request that opens the connection, until that was sent.
-    first_limit: Arc<Mutex<Option<Duration>>>,
-}
-
-impl HttpServer {
-    /// A request with basic authentication, if there is a login. The path begins with a slash.
-    pub(crate) fn request(&self, method: Method, path: &str) -> RequestBuilder {
-        let mut request = self.client.request(method, format!("{}{path}", self.base));
-        if let Some(limit) = self.first_limit.lock().take() {
-            request = request.timeout(limit);
-        }
-        match &self.login {
-            Login { user: None, password: None, .. } => request,
-            Login { user, password, .. } => {
-                request.basic_auth(user.as_deref().unwrap_or(""), password.as_ref())
-            }
-        }
-    }
-}
-
-/// What tells HTTP clients apart: address, `Host` and TLS. One serves all nodes without a name and TLS.
-type ClientKey = Option<(SocketAddr, Option<String>, bool)>;
-
-/// Keeps HTTP connections to several nodes. Clones share them.
-#[derive(Debug, Clone)]
-pub(crate) struct HttpPool {
-    pub(crate) connector: Connector,
-    timeout: Duration,
-    clients: Arc<Mutex<BTreeMap<ClientKey, reqwest::Client>>>,
-}
-
-impl HttpPool {
-    pub(crate) fn new(connector: Connector, timeout: Duration) -> Self {
-        Self { connector, timeout, clients: Arc::default() }
-    }
-
-    pub(crate) fn to(&self, node: &NodeId, route: SocketAddr) -> HttpServer {
-        self.server(&self.connector.to(node, route))
-    }
-
-    pub(crate) fn at(&self, route: SocketAddr) -> HttpServer {
-        self.server(&self.connector.at(route))
-    }
-
-    /// A request about a node, to a URL of the description. That usually names the node by `{ip}`.
-    pub(crate) fn request(
-        &self,
-        node: SocketAddr,
-        method: Method,
-        url: &str,
-    ) -> Result<RequestBuilder, String> {
-        let mut parsed = Url::parse(url).map_err(|error| format!("{url}: {error}"))?;
-
-        let Some(destination) = self.connector.at(node).of_url(&parsed) else {
-            let host = parsed.host_str().unwrap_or_default().trim_matches(['[', ']']);
-            let tls = &self.connector.access.tls;
-            let config = tls.config(tls.options.server_name.as_deref().unwrap_or(host));
-
-            let client = http::builder(self.timeout).tls_backend_preconfigured(config).build();
-            return Ok(client.map_err(http::cause)?.request(method, parsed));
-        };
-
-        let server = self.server(&destination);
-        if parsed.authority().contains('@') {
-            // reqwest sends the login of this URL.
-            let host = destination.url_host().unwrap_or(bracketed(&destination.address.ip().to_string()));
-            parsed.set_host(Some(&host)).map_err(|error| format!("{host}: {error}"))?;
-            return Ok(server.client.request(method, parsed));
-        }
-
-        let query = parsed.query().map(|query| format!("?{query}")).unwrap_or_default();
-        Ok(server.request(method, &format!("{}{query}", parsed.path())))
-    }
-
-    fn server(&self, to: &Destination) -> HttpServer {
-        let key = (!to.is_plain()).then(|| (to.address, to.authority(), to.uses_tls));
-        let mut clients = self.clients.lock();
-        to.served_by(
-            clients.entry(key).or_insert_with(|| to.http_client(self.timeout, Duration::ZERO)).clone(),
-        )
     }
 }

@@ -7,20 +7,22 @@ mod address;
 mod admission;
 mod connection;
 mod hosts;
+mod http_server;
 mod tls;
 
 use std::path::Path;
 
 pub use self::address::{AddressList, Login, is_local};
 pub use self::admission::NotAdmitted;
-pub use self::connection::Destination;
+pub use self::connection::{Connections, Destination, Shortcut, Stream};
 pub use self::hosts::{Host, Hosts};
 pub use self::tls::TlsOptions;
 
 pub(crate) use self::address::{Address, Wire};
 pub(crate) use self::admission::{ADMISSION_TIMEOUT, explained};
-pub(crate) use self::connection::{Connector, HttpPool, HttpServer, Stream};
+pub(crate) use self::connection::Connector;
 pub(crate) use self::hosts::host_of;
+pub(crate) use self::http_server::{Busy, HttpPool, HttpServer};
 use self::tls::Tls;
 use crate::Routes;
 
@@ -82,7 +84,7 @@ impl Access {
     }
 
     pub(crate) fn connector(&self, routes: &Routes) -> Connector {
-        Connector { access: self.clone().into(), hosts: routes.hosts.clone() }
+        Connector { access: self.clone().into(), hosts: routes.hosts.clone(), connections: None }
     }
 }
 

@@ -12,6 +12,8 @@ use crate::sized;
 
 /// The longest reply, with all its parts.
 const MAX_REPLY_BYTES: u64 = 64 << 20;
+/// How much of an announced length gets its memory in advance.
+const RESERVED_BYTES: u64 = 64 << 10;
 const MAX_DEPTH: u8 = 8;
 const SHOWN_CHARS: usize = 80;
 
@@ -62,9 +64,17 @@ impl Reply {
 
 /// A command as it is sent.
 pub(super) fn command(words: &[String]) -> Vec<u8> {
-    let word = |word: &String| format!("${}\r\n{word}\r\n", word.len());
-    let words_sent: String = words.iter().map(word).collect();
-    format!("*{}\r\n{words_sent}", words.len()).into_bytes()
+    const HEAD_BYTES: usize = 16;
+
+    let mut sent =
+        Vec::with_capacity(words.iter().map(|word| word.len() + HEAD_BYTES).sum::<usize>() + HEAD_BYTES);
+    let mut add = |parts: &[&str]| parts.iter().for_each(|part| sent.extend_from_slice(part.as_bytes()));
+
+    add(&["*", itoa::Buffer::new().format(words.len()), "\r\n"]);
+    for word in words {
+        add(&["$", itoa::Buffer::new().format(word.len()), "\r\n", word, "\r\n"]);
+    }
+    sent
 }
 
 /// Reads one reply.
@@ -106,12 +116,13 @@ async fn line(input: &mut (impl AsyncBufRead + Unpin)) -> io::Result<String> {
 
 async fn bulk(input: &mut (impl AsyncBufRead + Unpin), length: i64) -> io::Result<Vec<u8>> {
     let length = u64::try_from(length).map_err(|_| malformed("a negative length"))?;
-    let mut bytes = Vec::new();
+    let mut bytes = Vec::with_capacity(length.min(RESERVED_BYTES) as usize + 2);
     input.take(length.saturating_add(2)).read_to_end(&mut bytes).await?;
-    match bytes.strip_suffix(b"\r\n") {
-        Some(text) if text.len() as u64 == length => Ok(text.to_vec()),
-        _ => Err(io::ErrorKind::UnexpectedEof.into()),
+    if bytes.len() as u64 != length + 2 || !bytes.ends_with(b"\r\n") {
+        return Err(io::ErrorKind::UnexpectedEof.into());
     }
+    bytes.truncate(bytes.len() - 2);
+    Ok(bytes)
 }
 
 fn malformed(line: &str) -> io::Error {

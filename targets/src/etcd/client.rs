@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use reqwest::RequestBuilder;
+use reqwest::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
@@ -17,7 +17,7 @@ use workloads::{Client, Completion, Guard, Request, Step, TextAccess};
 
 use super::login::Token;
 use crate::access::HttpServer;
-use crate::http::{self, Answer, unreadable};
+use crate::http::{self, Answer, Call, unreadable};
 use crate::watch::{Change, Watches, changes_of_absent_key, changes_until};
 use crate::{quota, sized};
 
@@ -65,9 +65,8 @@ impl EtcdClient {
         self.call(&format!("kv/{path}"), &body).await
     }
 
-    pub(super) fn post(&self, path: &str, body: &Value) -> RequestBuilder {
-        let HttpServer { client, base, .. } = &self.server;
-        self.token.attach(client.post(format!("{base}/v3/{path}")).json(body))
+    pub(super) fn post(&self, path: &str, body: &Value) -> Call {
+        self.token.attach(self.server.without_login(Method::POST, &format!("/v3/{path}")).json(body))
     }
 
     /// Reads the whole set.
@@ -367,7 +366,7 @@ struct Event {
 }
 
 impl Watches for EtcdClient {
-    fn watch_request(&self, key: &str, after: i64) -> RequestBuilder {
+    fn watch_request(&self, key: &str, after: i64) -> Call {
         let watch = json!({ "key": encode(key), "start_revision": (after + 1).to_string() });
         self.post("watch", &json!({ "create_request": watch }))
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use history::NodeId;
 use parking_lot::Mutex;
-use reqwest::RequestBuilder;
+use reqwest::Method;
 use reqwest::header::AUTHORIZATION;
 use serde_json::json;
 use workloads::outcome::Exchange;
@@ -16,7 +16,7 @@ use workloads::{Client, Prefixed, Reads};
 use super::ETCD;
 use super::client::{EtcdClient, encode};
 use crate::access::{ADMISSION_TIMEOUT, Connector, HttpServer, NotAdmitted, Wire};
-use crate::http::{self, Answer};
+use crate::http::{self, Answer, Call};
 use crate::watch::Watcher;
 use crate::{ClientOptions, Clients, Target};
 
@@ -33,16 +33,16 @@ pub(super) struct Token {
 }
 
 impl Token {
-    pub(super) fn attach(&self, request: RequestBuilder) -> RequestBuilder {
+    pub(super) fn attach(&self, request: Call) -> Call {
         match self.value.lock().as_deref() {
             None | Some("") => request,
-            Some(token) => request.header(AUTHORIZATION, token),
+            Some(token) => request.with(|request| request.header(AUTHORIZATION, token)),
         }
     }
 
     /// Logs in, unless there is a token or no user.
     pub(super) async fn obtain(&self, server: &HttpServer) -> Result<(), Exchange> {
-        let Some(user) = &server.login.user else { return Ok(()) };
+        let Some(user) = &server.login().user else { return Ok(()) };
         if self.value.lock().is_some() {
             return Ok(());
         }
@@ -54,8 +54,8 @@ impl Token {
             return self.value.lock().as_ref().map(|_| ()).ok_or_else(failed);
         };
 
-        let body = json!({ "name": user, "password": server.login.password });
-        let request = server.client.post(format!("{}/v3/auth/authenticate", server.base)).json(&body);
+        let body = json!({ "name": user, "password": server.login().password });
+        let request = server.without_login(Method::POST, "/v3/auth/authenticate").json(&body);
         let answer = http::exchange(request).await?;
 
         let token = match answer.value()["token"].as_str() {
@@ -93,8 +93,12 @@ impl EtcdClients {
 #[async_trait]
 impl Clients for EtcdClients {
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
-        let ClientOptions { home, endpoints, reads, .. } = options;
-        let server = self.connector.to(home, endpoints[home]).http(options.timeouts * ETCD.request_timeout());
+        let ClientOptions { home, endpoints, reads, connections, .. } = options;
+        let server = self
+            .connector
+            .with(connections)
+            .to(home, endpoints[home])
+            .http(options.timeouts * ETCD.request_timeout());
         let client = Watcher::new(self.of(home, server, *reads == Reads::Local));
 
         Prefixed::around(Box::new(client), &self.prefix)

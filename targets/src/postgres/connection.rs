@@ -3,20 +3,20 @@
 use std::error::Error as _;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use history::NodeId;
-use tokio::net::TcpStream;
 use tokio::sync::OnceCell;
 use tokio_postgres::config::{ChannelBinding, SslMode};
-use tokio_postgres::tls::MakeTlsConnect;
+use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Client as Session, Config, Error, NoTls};
 use tokio_postgres_rustls::MakeRustlsConnect;
 use workloads::Client;
 
 use super::{LEVELS, POSTGRES, PostgresClient, SessionError, in_time};
-use crate::access::{ADMISSION_TIMEOUT, Connector, Destination, NotAdmitted, explained};
+use crate::access::{ADMISSION_TIMEOUT, Connector, Destination, NotAdmitted, Stream, explained};
 use crate::{ClientOptions, Clients, Target};
 
 /// Ends the frequent deadlocks early. Only a superuser could shorten `deadlock_timeout` instead.
@@ -26,8 +26,10 @@ const PERMANENT: [&str; 4] = ["25", "28", "3D", "42"];
 
 /// Opens a session, which ends when it is dropped.
 pub(super) async fn connect(to: &Destination) -> Result<Session, SessionError> {
-    let stream =
-        to.tcp().await.map_err(|error| SessionError::NoAnswer(format!("cannot connect: {error}")))?;
+    let stream = to
+        .connect_without_tls()
+        .await
+        .map_err(|error| SessionError::NoAnswer(format!("cannot connect: {error}")))?;
 
     let login = to.login();
     let mut config = Config::new();
@@ -48,18 +50,27 @@ pub(super) async fn connect(to: &Destination) -> Result<Session, SessionError> {
 
     // Errors of a connection are also returned by its pending request.
     if !to.uses_tls {
-        let (session, connection) = config.connect_raw(stream, NoTls).await.map_err(not_connected)?;
-        tokio::spawn(connection);
-        return Ok(session);
+        return open(&config, stream, NoTls).await;
     }
 
     let mut tls = MakeRustlsConnect::new(to.tls_config());
-    let Ok(tls) = MakeTlsConnect::<TcpStream>::make_tls_connect(&mut tls, &to.server_name());
+    let Ok(tls) = MakeTlsConnect::<Box<dyn Stream>>::make_tls_connect(&mut tls, &to.server_name());
 
     config.ssl_mode(SslMode::Require);
-    let (session, connection) = config.connect_raw(stream, tls).await.map_err(not_connected)?;
-    tokio::spawn(connection);
-    Ok(session)
+    open(&config, stream, tls).await
+}
+
+/// The future is boxed here, because the compiler cannot show that it is `Send` once the stream is a trait object.
+fn open<'a, S: Stream + 'static, T: TlsConnect<S, Stream: Send + 'static, Future: Send> + Send + 'static>(
+    config: &'a Config,
+    stream: S,
+    tls: T,
+) -> Pin<Box<dyn Future<Output = Result<Session, SessionError>> + Send + 'a>> {
+    Box::pin(async move {
+        let (session, connection) = config.connect_raw(stream, tls).await.map_err(not_connected)?;
+        tokio::spawn(connection);
+        Ok(session)
+    })
 }
 
 fn not_connected(error: Error) -> SessionError {
@@ -120,7 +131,10 @@ impl Clients for PostgresClients {
         }
 
         Box::new(PostgresClient {
-            destination: self.connector.to(&options.home, options.endpoints[&options.home]),
+            destination: self
+                .connector
+                .with(&options.connections)
+                .to(&options.home, options.endpoints[&options.home]),
             schema: self.schema.clone(),
             begin,
             timeout: options.timeouts * POSTGRES.request_timeout(),

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use history::NodeId;
-use reqwest::{Method, RequestBuilder};
+use reqwest::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -22,7 +22,7 @@ use workloads::{Client, Completion, Guard, Request, Step, TextAccess};
 
 use super::{Members, OWN_KEY, Status};
 use crate::access::{HttpPool, HttpServer};
-use crate::http::{self, Answer, percent_encoded, unreadable};
+use crate::http::{self, Answer, Call, percent_encoded, unreadable};
 use crate::watch::{Change, Watches, changes_of_absent_key, changes_until};
 use crate::{ClientOptions, sized};
 
@@ -86,7 +86,7 @@ impl RaftClient {
     async fn follow(
         &self,
         mut node: NodeId,
-        build: &(dyn Fn(&HttpServer) -> RequestBuilder + Sync),
+        build: &(dyn Fn(&HttpServer) -> Call + Sync),
     ) -> Result<Answer, Exchange> {
         let ClientOptions { endpoints, follow_hints, .. } = &self.options;
         let mut redirects = if *follow_hints { MAX_REDIRECTS } else { 0 };
@@ -101,7 +101,7 @@ impl RaftClient {
         }
     }
 
-    fn build(&self, request: &Request, server: &HttpServer) -> RequestBuilder {
+    fn build(&self, request: &Request, server: &HttpServer) -> Call {
         let set = &self.set;
         let consistency = self.options.reads.name();
         let on_key = |method, key: &str, query: &str| {
@@ -191,7 +191,7 @@ impl RaftClient {
         http::exchange(self.get(node, path)?).await?.json()
     }
 
-    fn get(&self, node: &NodeId, path: &str) -> Result<RequestBuilder, Exchange> {
+    fn get(&self, node: &NodeId, path: &str) -> Result<Call, Exchange> {
         let address = self.options.endpoints.get(node);
         let address = address.ok_or_else(|| Exchange::Unreadable(format!("unknown node {node}")))?;
         Ok(self.http.to(node, *address).request(Method::GET, &format!("/{path}")))
@@ -325,7 +325,7 @@ struct Changed {
 }
 
 impl Watches for RaftClient {
-    fn watch_request(&self, key: &str, after: i64) -> RequestBuilder {
+    fn watch_request(&self, key: &str, after: i64) -> Call {
         let server = self.http.to(&self.options.home, self.options.endpoints[&self.options.home]);
         server.request(Method::GET, &format!("/watch?key={}&from={}", percent_encoded(key), after + 1))
     }

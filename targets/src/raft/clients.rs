@@ -33,7 +33,10 @@ struct Identity {
 #[async_trait]
 impl Clients for RaftClients {
     fn client(&self, options: &ClientOptions) -> Box<dyn Client> {
-        let http = HttpPool::new(self.connector.clone(), options.timeouts * Raft.request_timeout());
+        let http = HttpPool::new(
+            self.connector.with(&options.connections),
+            options.timeouts * Raft.request_timeout(),
+        );
         let client = RaftClient::new(http, options.clone(), &self.prefix, self.names.lock().clone());
 
         Prefixed::around(Box::new(Watcher::new(client)), &self.prefix)

@@ -181,7 +181,7 @@ impl HttpCall {
         let url = values.fill(self.url.get_ref());
         let mut request = pool.request(receiver.client, self.method.clone(), &url)?;
         for (name, value) in &self.headers {
-            request = request.header(name, values.fill(value.get_ref()));
+            request = request.with(|request| request.header(name, values.fill(value.get_ref())));
         }
 
         match self.body.as_ref().map(|body| values.fill(body.get_ref())) {
@@ -189,13 +189,13 @@ impl HttpCall {
                 // Many frameworks refuse JSON without its type.
                 let has_type = self.headers.iter().any(|(name, _)| name == CONTENT_TYPE);
                 if !has_type && serde_json::from_str::<IgnoredAny>(&body).is_ok() {
-                    request = request.header(CONTENT_TYPE, "application/json");
+                    request = request.with(|request| request.header(CONTENT_TYPE, "application/json"));
                 }
                 request = request.body(body);
             }
             None if self.method == Method::GET => {}
             // Simple servers read the length of every request that can have a body.
-            None => request = request.header(reqwest::header::CONTENT_LENGTH, 0),
+            None => request = request.with(|request| request.header(reqwest::header::CONTENT_LENGTH, 0)),
         }
 
         let sent = format!("{} {url}", self.method);

@@ -42,8 +42,9 @@ impl Clients for TableClients {
     }
 
     fn client(&self, options: &ClientOptions) -> Box<dyn workloads::Client> {
-        let node = self.connector.to(&options.home, options.endpoints[&options.home]);
-        let other = |(node, route): (&NodeId, &SocketAddr)| (node.clone(), self.connector.to(node, *route));
+        let connector = self.connector.with(&options.connections);
+        let node = connector.to(&options.home, options.endpoints[&options.home]);
+        let other = |(node, route): (&NodeId, &SocketAddr)| (node.clone(), connector.to(node, *route));
         let others = || OtherNodes {
             names: options.names.clone(),
             destinations: self

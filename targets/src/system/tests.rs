@@ -264,6 +264,7 @@ fn setting_changes_requests_of_clients_and_the_promise() {
         let options = ClientOptions {
             names: Default::default(),
             timeouts: 1,
+            connections: Default::default(),
             endpoints: [(home.clone(), "127.0.0.1:8001".parse().unwrap())].into(),
             home,
             reads: workloads::Reads::Linearizable,

@@ -10,7 +10,7 @@ use history::NodeId;
 use workloads::{Client, Reads, Transcript};
 
 use super::{Inside, IsolationLevel};
-use crate::access::{Hosts, NotAdmitted};
+use crate::access::{Connections, Hosts, NotAdmitted};
 use crate::node_names::NodeNames;
 
 /// Creates the clients of one cluster.
@@ -127,6 +127,7 @@ pub struct ClientOptions {
     pub follow_hints: bool,
     /// How long it waits for a response, in request timeouts.
     pub timeouts: u32,
+    pub connections: Connections,
 }
 
 /// Something that clients have seen, and that a history cannot express.

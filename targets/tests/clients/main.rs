@@ -60,6 +60,7 @@ fn options(nodes: &[SocketAddr], follow_hints: bool) -> ClientOptions {
         isolation: None,
         follow_hints,
         timeouts: 1,
+        connections: Default::default(),
     }
 }
 

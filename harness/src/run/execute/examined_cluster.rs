@@ -329,7 +329,7 @@ impl ExaminedSystem for ExaminedCluster<'_> {
             Some(client) => client,
             None => {
                 let began = Instant::now();
-                let completion = (self.load.connect)(node, false).invoke(&request).await;
+                let completion = self.load.client(node, false).invoke(&request).await;
                 if silence(completion, began.elapsed() >= self.cluster.target.request_timeout()).is_none() {
                     return Some(Ok(()));
                 }

@@ -49,6 +49,11 @@ pub(super) fn assign(nodes: &[NodeId], others: &[NodeId], fixed: &Addresses) -> 
     Ok(all)
 }
 
+/// The one among the addresses of a host that is in the subnet of another address. Every host has one in each subnet.
+pub(super) fn beside(own: &[HostAddress], other: HostAddress) -> Ipv4Addr {
+    own.iter().find(|address| other.subnet().contains(&address.ip.to_bits())).unwrap_or(&own[0]).ip
+}
+
 /// A small subnet may have no room for the hosts that its file does not know.
 fn widened(address: HostAddress) -> HostAddress {
     HostAddress { prefix: address.prefix.min(USUAL_SUBNET.prefix), ..address }

@@ -2,9 +2,11 @@
 //! cables are in the harness.
 //!
 //! The guardian creates the namespaces and returns a packet socket for each cable. A thread (`forward`) forwards the
-//! frames and applies the [`crate::links::Rule`] of each link. Clients and harness share a host of their own, whose
-//! packets are not affected: they connect by sockets that the guardian opens in its namespace. The commands of a workload have
-//! another host, whose packets obey the rules for the links of clients.
+//! frames and applies the [`crate::links::Rule`] of each link. The commands that set up a cluster have a host whose
+//! packets are not affected. The commands of a workload have another one, whose packets obey the rules for the links of clients.
+//!
+//! The proxies of clients need no cable, because they apply those rules themselves. They connect by sockets in the namespace of the node,
+//! from an address of their own. So a server does not take them for local, and their packets do not pass the switch.
 //!
 //! Guarantees: all packets between nodes pass the switch, for any protocol and port, because a namespace has no other
 //! connection; rules apply at once; the checksums of TCP and UDP detect a corrupted packet, so that it never reaches a
@@ -46,8 +48,8 @@ use crate::process::Processes;
 use crate::rng::SeededRng;
 use forward::{Path, Port};
 
-/// The number of client sockets that are opened at once.
-const CLIENT_SOCKETS: usize = 32;
+/// The number of sockets that are opened at once in a namespace.
+const CLIENT_SOCKETS: usize = 16;
 /// How often the label is repeated.
 const LABELS: usize = 16;
 const PROBE_BYTES: usize = LABEL_BYTES * LABELS;
@@ -73,6 +75,8 @@ pub(super) struct Switch {
 struct Host {
     node: NodeId,
     address: Ipv4Addr,
+    /// The address from which proxies connect to it.
+    of_proxies: Ipv4Addr,
     /// Lists the sockets of the node.
     diag: Arc<SockDiag>,
     /// Sends and receives probes.
@@ -94,21 +98,26 @@ impl Switch {
         let mut rng = SeededRng::new(seed);
         let (mut hosts, mut receivers) = (Vec::new(), JoinSet::new());
         let open_series = Arc::<OpenSeries>::default();
-        let addresses = addresses::assign(nodes, &[clients(), commands_host()], fixed)?;
+        let addresses = addresses::assign(nodes, &[clients(), commands_host(), proxies()], fixed)?;
         let ips = |host: &NodeId| Vec::from_iter(addresses[host].iter().map(|address| address.ip));
         let mut ports = Vec::new();
         for node in &sorted {
             let address = addresses[node][0].ip;
-            let [cable, socket, diag] = guardian.attach(node, &addresses[node]).await?;
+            let of_proxies = addresses::beside(&addresses[&proxies()], addresses[node][0]);
+            let [cable, socket, diag] = guardian.attach(node, &addresses[node], Some(of_proxies)).await?;
             let socket = prepare(socket, address)?;
             receivers.spawn(receive(Arc::clone(&socket), Arc::clone(&open_series)));
-            hosts.push(Host { node: node.clone(), address, diag: Arc::new(diag.into()), socket });
+
+            let diag = Arc::new(SockDiag::from(diag));
+            processes.registry().set_network(node, Arc::clone(&diag));
+            hosts.push(Host { node: node.clone(), address, of_proxies, diag, socket });
+
             let mut path =
                 |other: &NodeId| Path::new(table.views(&Link::new(node, other), false), rng.seed());
             let paths = sorted.iter().map(|other| (other != node).then(|| path(other)));
             ports.push(Port { addresses: ips(node), cable, paths: paths.chain([None]).collect() });
         }
-        let [cable, ..] = guardian.attach(&clients(), &addresses[&clients()]).await?;
+        let [cable, ..] = guardian.attach(&clients(), &addresses[&clients()], None).await?;
         let no_paths = (0..=nodes.len()).map(|_| None).collect();
         ports.push(Port { addresses: ips(&clients()), cable, paths: no_paths });
 
@@ -123,7 +132,7 @@ impl Switch {
             paths.extend([None, None]);
             ports[nodes.len()].paths.push(None);
 
-            let [cable, ..] = guardian.attach(&commands_host(), &addresses[&commands_host()]).await?;
+            let [cable, ..] = guardian.attach(&commands_host(), &addresses[&commands_host()], None).await?;
             ports.push(Port { addresses: ips(&commands_host()), cable, paths });
         }
 
@@ -152,7 +161,14 @@ impl Switch {
 
     /// Connects to a node like a client.
     pub(super) async fn connect(&self, address: SocketAddr) -> io::Result<TcpStream> {
-        self.socket(clients()).await?.connect(address).await
+        let host = self.hosts.iter().find(|host| host.address == address.ip());
+        let host = host.ok_or(io::ErrorKind::HostUnreachable)?;
+        let socket = self.socket(host.node.clone()).await?;
+
+        // A port that `bind` has chosen could not be used again for a minute after the connection.
+        turn_on(&socket, libc::IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT)?;
+        socket.bind((host.of_proxies, 0).into())?;
+        socket.connect(address).await
     }
 
     async fn socket(&self, host: NodeId) -> io::Result<TcpSocket> {
@@ -202,9 +218,14 @@ fn clients() -> NodeId {
     NodeId(Endpoint::Clients.to_string())
 }
 
+/// No node can have this name.
+fn proxies() -> NodeId {
+    NodeId("(proxies)".to_owned())
+}
+
 /// Prepares a socket for probes that is open in the network namespace of a node.
 fn prepare(socket: OwnedFd, address: Ipv4Addr) -> io::Result<Arc<UdpSocket>> {
-    leave_out_checksums(&socket)?;
+    turn_on(&socket, libc::SOL_SOCKET, libc::SO_NO_CHECK)?;
     rustix::net::bind(&socket, &SocketAddr::from((address, PROBE_PORT)))?;
     Ok(Arc::new(UdpSocket::from_std(StdUdpSocket::from(socket))?))
 }
@@ -236,14 +257,12 @@ async fn receive(socket: Arc<UdpSocket>, open: Arc<OpenSeries>) {
     }
 }
 
-#[allow(unsafe_code, reason = "SO_NO_CHECK has no safe wrapper")]
-fn leave_out_checksums(socket: &OwnedFd) -> io::Result<()> {
+#[allow(unsafe_code, reason = "these options have no safe wrapper")]
+fn turn_on(socket: &impl AsRawFd, level: libc::c_int, option: libc::c_int) -> io::Result<()> {
     let (yes, length) = (1, size_of::<libc::c_int>() as libc::socklen_t);
     let yes: *const libc::c_int = &raw const yes;
     // SAFETY: the value outlives the call and has the given length.
-    let done = unsafe {
-        libc::setsockopt(socket.as_raw_fd(), libc::SOL_SOCKET, libc::SO_NO_CHECK, yes.cast(), length)
-    };
+    let done = unsafe { libc::setsockopt(socket.as_raw_fd(), level, option, yes.cast(), length) };
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use reqwest::Method;
 use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
-use reqwest::{Method, RequestBuilder};
 use serde::Deserialize;
 
 use super::HttpCall;
 use crate::access::HttpServer;
 use crate::declared::values::{Unsendable, Values, is_constant, names, percent_encoded};
+use crate::http::Call;
 use crate::template::{Secrets, Template};
 
 const JSON: &str = "application/json";
@@ -104,8 +105,8 @@ pub(super) struct FilledRequest {
 
 impl FilledRequest {
     /// The request to an origin such as `http://127.0.0.1:8001`.
-    pub(super) fn build(self, server: &HttpServer) -> RequestBuilder {
-        let request = server.request(self.method, &self.path).headers(self.headers);
+    pub(super) fn build(self, server: &HttpServer) -> Call {
+        let request = server.request(self.method, &self.path).with(|request| request.headers(self.headers));
         match self.body {
             Some(body) => request.body(body),
             None => request,
