@@ -20,7 +20,7 @@ fn is_decided(spec: Spec, unknown_percent: f64, operations: u64, seed: u64, step
     split(object, recorded).unwrap().iter().all(|partition| {
         match object.prepare(recorded, &partition.positions, Some(&mut Poller::new(&meter))) {
             Ok(prepared) => {
-                horizon::are_legal(object, &prepared.calls, 0, steps * operations, &mut meter).unwrap()
+                horizon::are_legal(object, &prepared.calls, 1, steps * operations, &mut meter).unwrap()
             }
             Err(shortcut) => shortcut == Shortcut::Legal,
         }
@@ -29,7 +29,7 @@ fn is_decided(spec: Spec, unknown_percent: f64, operations: u64, seed: u64, step
 
 #[test]
 fn lock_and_strings_are_legal_within_a_horizon() {
-    assert!(is_decided(Spec::Mutex, 2.0, 50_000, 3, 64));
+    assert!(is_decided(Spec::Mutex, 2.0, 50_000, 3, 512));
     assert!(is_decided(Spec::Kv, 5.0, 10_000, 3, 4096));
 }
 

@@ -283,8 +283,10 @@ fn object_information_holds_in_every_reachable_state() {
         assert!(seen.removed > 0, "{spec}: {seen:?}");
         assert_eq!(seen.overwrite > 0, matches!(spec, Spec::Register | Spec::Kv), "{spec}: {seen:?}");
         assert_eq!(seen.pairs_of_parts > 0, spec == Spec::Set, "{spec}: {seen:?}");
-        let simplifies =
-            matches!(spec, Spec::Register | Spec::VersionedRegister | Spec::Kv | Spec::AppendList);
+        let simplifies = matches!(
+            spec,
+            Spec::Register | Spec::VersionedRegister | Spec::Kv | Spec::AppendList | Spec::Mutex
+        );
         assert_eq!(seen.simplified > 0, simplifies, "{spec}: {seen:?}");
         let has_starts = matches!(spec, Spec::Register | Spec::Kv | Spec::Mutex);
         // Most keys of sets are read as a whole here, and then there are too many initial states.

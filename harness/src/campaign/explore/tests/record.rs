@@ -245,7 +245,7 @@ fn repeat_of_a_bug_aims_at_what_its_run_has_hit() {
 }
 
 #[test]
-fn short_night_begins_with_the_four_kinds_whatever_earlier_nights_have_tried() {
+fn short_night_begins_with_the_five_kinds_whatever_earlier_nights_have_tried() {
     let length = Length::Budget { budget: Duration::from_mins(2), shards: 1 };
     let essential = [Approach::Default, Approach::Scenarios, Approach::Sites];
     let first = night_of_server("", None, length);
@@ -254,7 +254,7 @@ fn short_night_begins_with_the_four_kinds_whatever_earlier_nights_have_tried() {
 
     let mut queue = Queue::new(&plan, plan.runs.iter().collect(), None);
     let mut running = Vec::new();
-    for _ in 0..4 {
+    for _ in 0..5 {
         let so_far = SoFar { ended: &[], violations: &[], running: &running, left: None };
         running.push(queue.take(so_far, &|_| true, &|| None).unwrap());
     }
@@ -263,8 +263,25 @@ fn short_night_begins_with_the_four_kinds_whatever_earlier_nights_have_tried() {
     let has_disks = !of_kind(&plan, Approach::Crashes).is_empty();
     assert_eq!(kinds.contains(&Approach::Crashes), has_disks, "{kinds:?}");
     assert!(kinds[0] == Approach::Default && kinds.contains(&Approach::Sites), "{kinds:?}");
-    assert!(kinds.iter().any(|kind| kind.is_for_scenarios()), "{kinds:?}");
+    assert!(kinds.iter().any(|kind| kind.is_for_scenarios()) && kinds.contains(&Approach::Data), "{kinds:?}");
 
     let last = plan.runs.last().unwrap();
     assert!(step(last).approach == Approach::Sites && timing::reserved(last) < timing::OVERHEAD);
+}
+
+#[test]
+fn run_that_would_leave_no_time_for_the_first_sweep_gives_way_to_a_shorter_one() {
+    let plan = night_of_server("", None, Length::Budget { budget: Duration::from_mins(2), shards: 1 });
+    let begun = [Approach::Default, Approach::Crashes];
+    let running =
+        Vec::from_iter(begun.into_iter().filter_map(|kind| Some((*of_kind(&plan, kind).first()?).clone())));
+
+    let next = [60, 45, 20].map(|left| {
+        let so_far =
+            SoFar { ended: &[], violations: &[], running: &running, left: Some(Duration::from_secs(left)) };
+        let run =
+            Queue::new(&plan, plan.runs.iter().collect(), None).take(so_far, &|_| true, &|| None).unwrap();
+        step(&run).approach
+    });
+    assert_eq!(next, [Approach::Data, Approach::Scenarios, Approach::Sites]);
 }
