@@ -104,7 +104,7 @@ pub struct Bug {
     /// Set while its seed gives other faults than it did with `build`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_seeds: Option<OtherSeeds>,
-    /// The [`RunResult::private_values`] in the names of its symptoms, which later campaigns show without its runs.
+    /// The [`RunResult::private_values`](crate::RunResult::private_values) in the names of its symptoms, which later campaigns show without its runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub private_values: Vec<String>,
     /// The largest extent of its symptoms in a history, by cell and title. One that has failed a night for its size is not recorded.
