@@ -24,8 +24,6 @@ use crate::guardian::SpawnCommand;
 
 /// The interval at which the files of a running node are copied.
 const COPY_PERIOD: Duration = Duration::from_millis(50);
-/// The same while a node has no files.
-const SEARCH_PERIOD: Duration = Duration::from_millis(250);
 /// If finding the files is slow, the interval is so many times as long as that.
 const PAUSE_FACTOR: u32 = 20;
 /// How precisely the time of a line is known.
@@ -116,8 +114,7 @@ impl NodeLogs {
             let began = Instant::now();
             let is_suspended = logs.copies.lock().is_suspended();
             let files = if is_suspended { Vec::new() } else { logs.files() };
-            let period = if files.is_empty() && !is_suspended { SEARCH_PERIOD } else { COPY_PERIOD };
-            let pause = period.max(began.elapsed() * PAUSE_FACTOR);
+            let pause = COPY_PERIOD.max(began.elapsed() * PAUSE_FACTOR);
 
             logs.copies.lock().update(&files);
             thread::sleep(pause);
