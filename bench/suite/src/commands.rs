@@ -36,10 +36,7 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let shakedown = match &arguments.binary {
-        Some(binary) => binary.canonicalize()?,
-        None => xtask::cargo::build(&work)?,
-    };
+    let shakedown = super::given_or_built(arguments.binary.as_deref(), &work)?;
     let method = format!(
         "`shakedown {RUN} --time-limit 10s` with a test that makes one connection and prints 1 kB. CPU time is that \
          of all processes but the node and the commands. `xargs` starts `true` as often, and records nothing."

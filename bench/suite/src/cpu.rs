@@ -90,14 +90,9 @@ impl Cost {
 }
 
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
-    let find =
-        |binary: &Path| binary.canonicalize().with_context(|| format!("cannot find {}", binary.display()));
     let work = work_folder(root)?;
-    let peer = find(&arguments.peer)?;
-    let shakedown = match &arguments.binary {
-        Some(binary) => find(binary)?,
-        None => xtask::cargo::build(&work)?,
-    };
+    let peer = super::given_or_built(Some(&arguments.peer), &work)?;
+    let shakedown = super::given_or_built(arguments.binary.as_deref(), &work)?;
 
     let method = format!(
         "The peer is the build `{}`. The share is that of all processes but the nodes, with checks and report. The last table is of the main \
@@ -146,8 +141,8 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     }
 
     let of = |line: &str, build: &str, column| report.median(WHOLE, &format!("`{line}`, {build}"), column);
-    let (share, without_load) =
-        (of(RUNS[0], BUILDS[0], SHARE), of(RUNS[2], BUILDS[0], MAIN) / of(RUNS[2], BUILDS[1], MAIN));
+    let share = of(RUNS[0], BUILDS[0], SHARE);
+    let without_load = of(RUNS[2], BUILDS[0], MAIN) / of(RUNS[2], BUILDS[1], MAIN);
     report.goal(SHARE, "of `run raft`", share, "%", Bound::AtMost(MOST_SHARE_PERCENT));
     report.goal(
         "rate 1",

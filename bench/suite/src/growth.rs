@@ -109,10 +109,7 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let shakedown = match &arguments.binary {
-        Some(binary) => binary.canonicalize()?,
-        None => xtask::cargo::build(&work)?,
-    };
+    let shakedown = super::given_or_built(arguments.binary.as_deref(), &work)?;
     let method = format!(
         "Each command gets an input of the given size in operations or runs, and one {FACTOR} times as large. The figures are those of the \
          whole process. Histories come from `shakedown generate`, and are checked with one thread."

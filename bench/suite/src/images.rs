@@ -55,10 +55,7 @@ struct Bench {
 
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let shakedown = match &arguments.binary {
-        Some(binary) => binary.canonicalize()?,
-        None => xtask::cargo::build(&work)?,
-    };
+    let shakedown = super::given_or_built(arguments.binary.as_deref(), &work)?;
     let bench = Bench { shakedown, folder: tempfile::tempdir_in(&work)? };
 
     let mut python = bench.command("python3");

@@ -63,10 +63,7 @@ const CASES: [Case; 7] = [
 
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let shakedown = match &arguments.binary {
-        Some(binary) => binary.canonicalize()?,
-        None => xtask::cargo::build(&work)?,
-    };
+    let shakedown = super::given_or_built(arguments.binary.as_deref(), &work)?;
     let method = format!(
         "User and system time that a log of {} MB adds to a run, including the node that prints it.",
         LOG_BYTES / 1_000_000

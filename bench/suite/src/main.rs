@@ -120,6 +120,14 @@ fn work_folder(root: &Path) -> anyhow::Result<PathBuf> {
     Ok(work)
 }
 
+/// The build of shakedown to measure.
+fn given_or_built(binary: Option<&Path>, work: &Path) -> anyhow::Result<PathBuf> {
+    match binary {
+        Some(binary) => binary.canonicalize().with_context(|| format!("cannot find {}", binary.display())),
+        None => xtask::cargo::build(work),
+    }
+}
+
 /// Runs a program, and returns what it prints. `observe` gets its process id at intervals.
 fn output(program: &mut Command, mut observe: impl FnMut(u32)) -> anyhow::Result<String> {
     let output = watched(program, OBSERVATION_PAUSE, &mut |process| {

@@ -71,9 +71,11 @@ fn during_load(main: &Process, runs: &Path) -> anyhow::Result<f64> {
         BufReader::new(fs::read_dir(runs)?.flatten().find_map(open).context("the load has not begun")?);
 
     let length = |history: &BufReader<File>| history.get_ref().metadata().map(|file| file.len());
-    let (first, before) = (length(&history)?, ticks(main)?);
+    let first = length(&history)?;
+    let before = ticks(main)?;
     thread::sleep(MEASURED);
-    let (last, after) = (length(&history)?, ticks(main)?);
+    let last = length(&history)?;
+    let after = ticks(main)?;
 
     history.seek_relative(first.cast_signed())?;
     let events = std::io::Read::take(history, last - first).split(b'\n').count();

@@ -115,7 +115,8 @@ fn table(history: &Path, path: &Path) -> anyhow::Result<()> {
         };
 
         let output = if end.f == "read" { cell(&end.value) } else { String::new() };
-        let (client, key) = (end.process.0, end.key.unwrap_or_default());
+        let client = end.process.0;
+        let key = end.key.unwrap_or_default();
         writeln!(
             out,
             "{client},{},{key},{},{output},{},{},ok",

@@ -64,7 +64,8 @@ pub(super) fn searched(spec: Spec, history: &Rows) -> [bool; 2] {
 pub(super) fn is_legal_within(spec: Spec, history: &Rows, horizon: usize) -> bool {
     let operations = &history.history().operations;
     let object = object(spec, operations).unwrap();
-    let (object, mut meter) = (&*object.numbered(), Meter::start(&Budget::default()));
+    let object = &*object.numbered();
+    let mut meter = Meter::start(&Budget::default());
     split(object, operations).unwrap().iter().all(|partition| {
         let calls = object.simplified(&partition.calls(object, operations), object.initial());
         let calls = crate::linearizable::horizon::within(&calls, horizon);

@@ -15,7 +15,8 @@ fn is_decided(spec: Spec, unknown_percent: f64, operations: u64, seed: u64, step
         Simulation { operations, unknown_percent, seed, ..Simulation::new(SimulatedModel::Of(spec)) };
     let recorded = &history(&simulation).0.operations;
     let object = object(spec, recorded).unwrap();
-    let (object, mut meter) = (&*object.numbered(), Meter::start(&Budget::default()));
+    let object = &*object.numbered();
+    let mut meter = Meter::start(&Budget::default());
 
     split(object, recorded).unwrap().iter().all(|partition| {
         match object.prepare(recorded, &partition.positions, Some(&mut Poller::new(&meter))) {
