@@ -1,9 +1,14 @@
 //! The page of commands: what `--help` shows of each.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use clap::{Arg, ArgAction, Command, CommandFactory};
 
 use super::markdown::{Page, code, codes, escaped, sentence};
 use crate::{Cli, help};
+
+/// The rows of options that the page has so far, each with the first command that has it.
+type Listed = BTreeMap<[String; 2], String>;
 
 pub(super) fn page() -> Page {
     let mut top = help::long(Cli::command()).disable_help_subcommand(true);
@@ -19,8 +24,9 @@ pub(super) fn page() -> Page {
     add_subcommands(&mut page, &top, top.get_name());
     add_closing_text(&mut page, &top);
 
+    let mut listed = Listed::new();
     for command in subcommands(&top) {
-        add_command(&mut page, command, &top, top.get_name());
+        add_command(&mut page, command, &top, top.get_name(), &mut listed);
     }
     page
 }
@@ -30,7 +36,7 @@ fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
     command.get_subcommands().filter(|inner| !inner.is_hide_set() && inner.get_name() != "selftest")
 }
 
-fn add_command(page: &mut Page, command: &Command, parent: &Command, parent_path: &str) {
+fn add_command(page: &mut Page, command: &Command, parent: &Command, parent_path: &str, listed: &mut Listed) {
     let path = format!("{parent_path} {}", command.get_name());
     page.heading(2, &path);
 
@@ -46,10 +52,11 @@ fn add_command(page: &mut Page, command: &Command, parent: &Command, parent_path
     };
     let options =
         Vec::from_iter(command.get_arguments().filter(|option| is_listed(option) && !is_inherited(option)));
-    add_options(page, &options);
+    let own = link_shared_options(page, &options, &path, listed);
+    add_options(page, &own);
 
     for inner in subcommands(command) {
-        add_command(page, inner, command, &path);
+        add_command(page, inner, command, &path, listed);
     }
 }
 
@@ -75,6 +82,35 @@ fn add_subcommands(page: &mut Page, command: &Command, path: &str) {
 fn is_listed(option: &Arg) -> bool {
     let is_help = matches!(option.get_action(), ArgAction::Help | ArgAction::HelpShort | ArgAction::HelpLong);
     !is_help && !option.is_hide_set() && !option.is_hide_long_help_set()
+}
+
+/// Names the options whose rows an earlier command has word for word, and returns the others.
+fn link_shared_options<'a>(
+    page: &mut Page,
+    options: &[&'a Arg],
+    path: &str,
+    listed: &mut Listed,
+) -> Vec<&'a Arg> {
+    let mut own = Vec::new();
+    let mut shared: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+
+    for &option in options {
+        let row = [syntax(option), meaning(option)];
+        let first = listed.entry(row).or_insert_with(|| path.to_owned()).clone();
+
+        match option.get_long() {
+            Some(name) if first != path => {
+                shared.entry(first).or_default().insert(format!("--{name}"));
+            }
+            _ => own.push(option),
+        }
+    }
+
+    for (first, names) in shared {
+        let anchor = first.replace(' ', "-");
+        page.paragraph(&format!("As for [`{first}`](#{anchor}): {}.", codes(names)));
+    }
+    own
 }
 
 /// One table for each heading, in the order of `--help`.
