@@ -51,45 +51,11 @@ half an hour, plus the installation.
 
 ## A trial of unseen bugs
 
-Commit `9144ca28` was tried on eight fixed bugs of eight small projects. **A default run found one of the eight bugs.** In five of the
-eight projects, the first run ended in a true violation, mostly of another bug.
-
-The rule for choosing was written first: from a list of projects, take each one's newest fix whose message names a loss, an
-inconsistency, a failed recovery or a stuck cluster. Each description was written before the diff of the fix was read, but with
-knowledge of its message. The build before the fix then got `shakedown run`. Most also got `shakedown campaign --explore --budget 2m`,
-and five got `shakedown crashes`. Four projects are not named, so that their bugs can serve for a later trial.
-
-| bug | default run | with knowledge of the bug |
-|---|---|---|
-| raft-wal #33: no restart after a cut log | **found** | |
-| rosedb #279: a merge that fails keeps a lock | other bugs | found by a scenario |
-| PySyncObj #133: old members after a restart | another bug | found by a scenario, with a health check that counts members |
-| bbolt 249746f: a race on the meta page | valid | not tried; its author expects no symptom |
-| a Raft library: a replica is stuck | valid | found by a scenario, with rare snapshots |
-| a storage engine: data is mixed up | other bugs | found with a table for each key |
-| a replicated log: no restart | another bug | not found |
-| a Raft library: no leader | valid | not tried; it needs nodes with different timeouts |
-
-Explorations and crash tests found none of the seven that default runs missed. Together, the three commands showed twelve other real
-defects in five projects, and no false alarm. They were confirmed by a repetition without shakedown, or from the data, the logs or
-the source. The cause of one is only inferred.
-
-The trial has these limits:
-
-* Eight bugs with one run of each command give no reliable rate.
-* The two cores were overloaded, mostly with a load average above 25. An exploration made only one to three runs, so its misses mean little.
-* A language model wrote the descriptions and judged the results, so the labels are model-labelled.
-* shakedown has been changed with knowledge of these misses. Repeating the trial with the same bugs would not be independent.
-
-## Not reproduced
-
-These findings of Jepsen were tried in single runs, and missed: KAFKA-17754, the duplicates of MongoDB 4.2.6 at `snapshot`, and in NATS 2.12.1
-the losses after bit flips and after the power failure of one node. An exploration of ten minutes missed NATS #7162 in 2.11.6.
-
-shakedown does not find [etcd #19179](https://github.com/etcd-io/etcd/issues/19179). That bug loses a deletion like `etcd-18089`,
-but only if the node crashes during the compaction, after the older revisions of the key are gone.
-`kill:compact.tree.index` kills at the start of a compaction, and the older revisions of a busy key are removed last.
-Finding the bug needs a workload that deletes keys long after their last write, and watches all keys.
+In a trial of commit `9144ca28` on eight fixed bugs of eight small projects, **a default run found one of the eight bugs**; explorations and
+crash tests found none of the others. In five of the projects the first run ended in a true violation, mostly of another bug, and no
+command raised a false alarm. That is no reliable rate: each command ran at most once, on two overloaded cores, and the results are
+model-labelled. The descriptions were written with knowledge of each fix's message, and shakedown has since been changed with knowledge of
+the misses, so these bugs cannot serve for another trial.
 ";
 
 #[derive(Deserialize)]
