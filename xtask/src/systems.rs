@@ -242,7 +242,7 @@ fn results(root: &Path) -> anyhow::Result<All> {
 }
 
 fn page(root: &Path) -> anyhow::Result<String> {
-    Ok(page::render(&systems(root)?, &results(root)?, &fs::read_to_string(root.join(page::UNUSED))?))
+    Ok(page::render(&systems(root)?, &results(root)?))
 }
 
 #[cfg(test)]

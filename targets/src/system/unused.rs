@@ -1,4 +1,4 @@
-//! What a description leaves unused. `shakedown try` ends with it, and `docs/systems.md` has it for the shipped systems.
+//! What a description leaves unused. `shakedown try` ends with it.
 //!
 //! It is advice: only the author knows what the system offers and promises.
 
@@ -72,12 +72,7 @@ fn value_of<'a>(words: &'a [String], name: &str) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-
-    use expect_test::expect_file;
-
     use super::*;
-    use crate::shipped::Shipped;
     use crate::system::tests::read;
 
     fn keys(system: &System) -> Vec<&'static str> {
@@ -111,17 +106,5 @@ mod tests {
             system.unused().iter().any(|unused| unused.gain.contains("`disk-error`"))
         };
         assert_eq!(["", "extra_faults = ['disk-error']"].map(advises), [true, false]);
-    }
-
-    /// xtask copies these rows into `docs/systems.md`.
-    #[test]
-    fn pages_show_what_shipped_systems_leave_unused() {
-        let row = |Shipped { name, .. }: &Shipped| {
-            let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("systems/{name}/{name}.toml"));
-            let keys = keys(&System::read(&path, None).unwrap());
-            let cell = if keys.is_empty() { "-".to_owned() } else { format!("`{}`", keys.join("`, `")) };
-            format!("| {name} | {cell} |\n")
-        };
-        expect_file!["snapshots/unused.txt"].assert_eq(&Shipped::all().iter().map(row).collect::<String>());
     }
 }

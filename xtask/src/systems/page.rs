@@ -57,23 +57,10 @@ what an application would see. `shakedown list settings NAME` lists the settings
 |---|---|---|---|---|
 ";
 
-const BEFORE_UNUSED: &str = "
+const FOOT: &str = "
 `cargo xtask systems NAME` runs a system again and writes this page. [bench/systems.json](../bench/systems.json) records
 the dates, seeds and verdicts.
 
-## What descriptions leave unused
-
-`shakedown try` ends with the first five of these [keys](reference/description.md), and says what each would add. A key can be missing
-because the system has no such interface or promise; the page of the system then says so. `extra_faults` stands for `power`.
-
-| system | unused keys |
-|---|---|
-";
-
-/// A test of the crate `targets` writes these rows.
-pub(super) const UNUSED: &str = "targets/src/system/snapshots/unused.txt";
-
-const FOOT: &str = "
 ## Without namespaces
 
 Where a machine forbids namespaces, and with `--net links`, partitions need [proxies](your-system.md).
@@ -92,7 +79,7 @@ The three reasons come from the systems' source code. Runs of these three system
 [missing](troubleshooting.md).
 ";
 
-pub(super) fn render(systems: &[System], all: &All, unused_rows: &str) -> String {
+pub(super) fn render(systems: &[System], all: &All) -> String {
     let mut system_rows = String::new();
     let mut setting_rows = String::new();
 
@@ -111,7 +98,7 @@ pub(super) fn render(systems: &[System], all: &All, unused_rows: &str) -> String
         }
     }
 
-    format!("{HEAD}{system_rows}{SETTINGS}{setting_rows}{BEFORE_UNUSED}{unused_rows}{FOOT}")
+    format!("{HEAD}{system_rows}{SETTINGS}{setting_rows}{FOOT}")
 }
 
 fn table_row(cells: &[&str]) -> String {
@@ -151,7 +138,7 @@ mod tests {
         let results = json!({"version": "kv_2.13-4.4.0.jar", "date": "", "reason": "", "outcomes": outcomes});
         let all = json!({"kv (twin)": {"default": results, "fast": results}});
 
-        let page = render(&[system(false), system(true)], &serde_json::from_value(all).unwrap(), "");
+        let page = render(&[system(false), system(true)], &serde_json::from_value(all).unwrap());
 
         let rows: Vec<&str> = page.lines().filter(|line| line.contains("kv")).collect();
         let expected = [
