@@ -12,10 +12,10 @@
 //! | first | every value of a queue or a stack has one lifetime | `collections` | 250 operations on one queue |
 //! | first | up to 1,000 operations may be legal in the order of their ends | `numbers` | none, but a set with 10,000 keys takes two thirds of the time |
 //! | all | search for an order of the open operations | `search`, `problem`, `window`, `successors`, `antichain` | all others, such as `kv-c20-n1k-k1-u0-v0` |
-//! | all | a long part is legal if its unknown outcomes took effect soon or never | `horizon` | 100,000 operations on a lock, 2 % of them unknown |
+//! | all | a long part is legal if its unknown outcomes took effect soon or never, and else shows where to look | `horizon` | 100,000 operations on a lock, 2 % of them unknown |
 //! | later | some slice of time is illegal whatever happened before | `time_slices` | one wrong result among 12 clients on one key of `kv` |
 //!
-//! The names are those of `bench/checker.md`; Porcupine, a search without these methods, has no answer there in a minute.
+//! The names are those of `cargo xtask bench checker`; Porcupine, a search without these methods, has no answer there in a minute.
 //! A second method for a question that has one must name the measured case that the first cannot decide.
 //!
 //! A violated part is reduced to a few operations that are illegal by themselves (`shrink`), which are then explained

@@ -138,10 +138,17 @@ fn illegal_part(
     }
 
     // Most partitions need no horizon. One that the first search has not decided gets it before any further search.
-    let within_horizon =
-        |meter: &mut Meter| horizon::are_legal(object, &calls, round, share(calls.len(), round + 1), meter);
-    if round > 0 && within_horizon(meter)? {
-        return Ok(None);
+    let recorded = || partition.calls(object, operations);
+    let within_horizon = |meter: &mut Meter| {
+        let illegal =
+            horizon::decide(object, &calls, &recorded, round, share(calls.len(), round + 1), meter)?;
+        Ok(illegal.map(IllegalPart::Calls))
+    };
+    if round > 0 {
+        match within_horizon(meter) {
+            Err(Limit::Steps) => {}
+            decided => return decided,
+        }
     }
 
     let problem = Problem::new(object, &calls);
@@ -149,13 +156,13 @@ fn illegal_part(
         Ok(Answer::Legal) => return Ok(None),
         Ok(Answer::Illegal { call }) => return Ok(Some(IllegalPart::until(&calls[call]))),
         Err(Limit::Steps) if round > 0 => MIN_SLICE.max(problem.slots),
-        Err(Limit::Steps) if within_horizon(meter)? => return Ok(None),
+        Err(Limit::Steps) => return within_horizon(meter),
         Err(limit) => return Err(limit),
     };
     drop(problem);
 
     let mut meter = meter.holding(partition.bytes())?;
-    let calls = partition.calls(object, operations);
+    let calls = recorded();
     for size in 0..SLICE_SIZES {
         let width = width.saturating_mul(SLICE_GROWTH.saturating_pow(round - 1 + size));
         match time_slices::find(object, &calls, width, share(calls.len(), round), &mut meter) {

@@ -73,14 +73,24 @@ pub(super) fn judge(
     answer
 }
 
-/// Searches with the narrowest sets of slots that fit the history. There are few widths, because the search is
-/// compiled once for each width.
 pub(super) fn search(
     problem: &Problem<'_>,
     start: State,
     steps: u64,
     meter: &mut Meter,
 ) -> Result<Answer, Limit> {
+    attempt(problem, start, steps, meter).answer
+}
+
+pub(super) struct Attempt {
+    pub(super) answer: Result<Answer, Limit>,
+    /// The call of the latest event that was reached. A search that meets a violation stays there, however many steps it has.
+    pub(super) furthest: Option<usize>,
+}
+
+/// Searches with the narrowest sets of slots that fit the history. There are few widths, because the search is
+/// compiled once for each width.
+pub(super) fn attempt(problem: &Problem<'_>, start: State, steps: u64, meter: &mut Meter) -> Attempt {
     match problem.words() {
         1..=2 => Search::<[u64; 2]>::new(problem, start, steps, meter).run(),
         3..=8 => Search::<[u64; 8]>::new(problem, start, steps, meter).run(),
@@ -123,10 +133,11 @@ impl<'a, B: Bits> Search<'a, B> {
         Self { window, branches, visited, successors: Successors::default(), spent, furthest: 0 }
     }
 
-    fn run(mut self) -> Result<Answer, Limit> {
+    fn run(mut self) -> Attempt {
         let answer = self.decide();
         self.count_steps();
-        answer
+        let furthest = self.window.problem.events.get(self.furthest).map(|event| event.call as usize);
+        Attempt { answer, furthest }
     }
 
     fn decide(&mut self) -> Result<Answer, Limit> {

@@ -8,7 +8,7 @@
 //! take effect. So a slice that is illegal from every state proves that the history is illegal. A legal slice proves
 //! nothing.
 
-use std::iter::from_fn;
+use std::iter::{from_fn, successors};
 
 use history::Nanos;
 
@@ -16,6 +16,7 @@ use super::calls::by_start;
 use super::numbers::{Numbered, NumberedCall};
 use super::search::failing_from;
 use crate::meter::{Limit, Meter};
+use crate::model::Effect;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TimeSlice {
@@ -50,6 +51,43 @@ pub(super) fn find(
         }
         if meter.steps() > last_step {
             return Err(Limit::Steps);
+        }
+    }
+    Ok(None)
+}
+
+/// The largest number of completed operations in a slice that [`illegal_until`] tries.
+const WIDEST: usize = 256;
+
+/// The calls up to a return, if a slice that ends there proves within the steps that they are illegal.
+///
+/// One wrong result often contradicts the changes alone, so the other results that change nothing are left out at first. That is a
+/// relaxation too, and makes most unknown outcomes equivalent.
+pub(super) fn illegal_until(
+    object: &dyn Numbered,
+    calls: &[NumberedCall],
+    last: Nanos,
+    steps: u64,
+    meter: &mut Meter,
+) -> Result<Option<Vec<NumberedCall>>, Limit> {
+    let all = inside(object, calls, TimeSlice { after: None, last });
+    let mut changes = all.clone();
+    changes.retain(|call| call.end() == Some(last) || object.effect(call.op) != Effect::Pure);
+
+    for calls in [changes, all] {
+        let mut ends = Vec::from_iter(calls.iter().filter_map(NumberedCall::end));
+        ends.sort_unstable();
+        let last_step = meter.steps().saturating_add(steps / 2);
+
+        let widths = successors(Some(2), |width| Some(2 * width)).take_while(|width| *width <= WIDEST);
+        for after in widths.filter_map(|width| ends.iter().nth_back(width)) {
+            let inside = inside(object, &calls, TimeSlice { after: Some(*after), last });
+            match failing_from(object, &inside, &object.any_start(&inside), last_step, meter) {
+                Ok(Some(_)) => return Ok(Some(calls)),
+                Ok(None) => {}
+                Err(Limit::Steps) => break,
+                Err(limit) => return Err(limit),
+            }
         }
     }
     Ok(None)

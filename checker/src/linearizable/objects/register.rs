@@ -204,7 +204,11 @@ fn is_mismatch(call: &RegisterCall) -> bool {
 /// operation writes that value. With a compare-and-set, the value could come from elsewhere, so there must be
 /// none.
 fn give_ends(calls: &mut [RegisterCall], start: ValueId) {
-    let sources = sources(calls, start);
+    let pending = FxHashSet::from_iter(calls.iter().filter(|call| !call.is_certain()).filter_map(written));
+    let is_concerned = |call: &&RegisterCall| {
+        written(call).or_else(|| observes(call)).is_some_and(|value| pending.contains(&value))
+    };
+    let sources = sources(&Vec::from_iter(calls.iter().filter(is_concerned).cloned()), start);
     for call in calls.iter_mut().filter(|call| !call.is_certain()) {
         let only = written(call).map(|value| &sources[&value]).filter(|source| source.writes == 1);
         let read = only.and_then(|source| source.over.flatten());

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::registers::{Mix, long, small, stale_read};
 use crate::linearizable::objects::object;
 use crate::linearizable::partition::split;
-use crate::linearizable::time_slices::{TimeSlice, find};
+use crate::linearizable::time_slices::{TimeSlice, find, illegal_until};
 use crate::meter::{Limit, Meter};
 use crate::oracle::{some_order, steps};
 use crate::rows::Rows;
@@ -22,6 +22,19 @@ fn found(spec: Spec, history: &Rows, width: usize, steps: u64) -> Result<Option<
     let partitions = split(&*object, operations).unwrap();
     let mut calls = partitions.iter().map(|partition| partition.calls(&*object, operations));
     calls.find_map(|calls| find(&*object, &calls, width, steps, &mut meter).transpose()).transpose()
+}
+
+fn is_illegal_at_a_return(spec: Spec, history: &Rows) -> bool {
+    let operations = &history.history().operations;
+    let object = object(spec, operations).unwrap();
+    let object = &*object.numbered();
+    let mut meter = Meter::start(&Budget::default());
+
+    split(object, operations).unwrap().iter().any(|partition| {
+        let calls = partition.calls(object, operations);
+        let mut ends = calls.iter().filter_map(|call| call.end());
+        ends.any(|last| illegal_until(object, &calls, last, u64::MAX, &mut meter).unwrap().is_some())
+    })
 }
 
 /// Whether some value of a register at the start of a slice explains the operations within it.
@@ -53,6 +66,21 @@ proptest! {
         let illegal = slices.find(|(after, last)| !is_legal_between(&history, *after, *last));
         let expected = illegal.map(|(after, last)| TimeSlice { after: Some(after), last });
         prop_assert_eq!(found(Spec::Register, &history, 2 * half, u64::MAX), Ok(expected));
+    }
+
+    #[test]
+    fn correct_object_is_legal_until_each_return(script in script(40)) {
+        for spec in Spec::OBJECTS {
+            prop_assert!(!is_illegal_at_a_return(spec, &play(spec, script.iter().copied(), true)), "{}", spec);
+        }
+    }
+
+    #[test]
+    fn slice_that_ends_at_a_return_is_illegal_only_if_the_oracle_agrees((_, history) in small(60)) {
+        prop_assume!(history.operations.len() <= 24);
+        if is_illegal_at_a_return(Spec::Register, &history) {
+            prop_assert!(!is_legal_between(&history, Nanos(0), Nanos(u64::MAX - 1)));
+        }
     }
 
     #[test]
