@@ -22,6 +22,8 @@ const MAX_DEPTH: u32 = 8;
 const REQUIRED: u32 = 0b1_1111;
 /// The number of lists that are remembered, and that of micro-operations.
 const LISTS: usize = 512;
+/// The number of names that are remembered.
+const NAMES: usize = 1024;
 /// Shorter lists are read as fast as they are compared.
 const LEAST_ELEMENTS: usize = 8;
 
@@ -33,6 +35,8 @@ pub(crate) struct Scanner<'a> {
     /// Texts of micro-operations by their hashes, with their ids.
     steps: Vec<(&'a str, ValueId)>,
     lists: Vec<RecentList>,
+    /// Names that fit into a word, such as most functions and keys, with their ids.
+    names: Box<[(u64, NameId); NAMES]>,
     /// The elements of all lists that are being read, and their ends.
     elements: Vec<ValueId>,
     ends: Vec<u32>,
@@ -50,7 +54,8 @@ struct Fields {
 impl<'a> Scanner<'a> {
     pub(crate) fn new(text: &'a str, interned: &'a mut Interned) -> Self {
         let (steps, lists) = (vec![("", ValueId::ABSENT); LISTS], vec![RecentList::default(); LISTS]);
-        Self { text, at: 0, interned, steps, lists, elements: Vec::new(), ends: Vec::new(), key: 0 }
+        let names = Box::new([(0, NameId::NONE); NAMES]);
+        Self { text, at: 0, interned, steps, lists, names, elements: Vec::new(), ends: Vec::new(), key: 0 }
     }
 
     /// The event on the line that starts at a position, and the start of the next line; `None` if the line is not plain, or not a
@@ -148,25 +153,35 @@ impl<'a> Scanner<'a> {
         (rest.as_bytes()[length] == b'"').then(|| &rest[..length])
     }
 
+    #[inline(always)]
     fn name(&mut self) -> Option<NameId> {
-        self.string().map(|name| self.interned.names.intern(name))
+        let name = self.string()?;
+        let rest = &self.text.as_bytes()[self.at - 1 - name.len()..];
+        let Some(word) = rest.first_chunk().filter(|word: &&[u8; 8]| name.len() < word.len()) else {
+            return Some(self.interned.names.intern(name));
+        };
+
+        // With its closing quote, no name is 0, like an empty slot.
+        let word = u64::from_le_bytes(*word) & u64::MAX >> (8 * (7 - name.len()));
+        let (known, id) = &mut self.names[(word.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40) as usize % NAMES];
+        if *known != word {
+            (*known, *id) = (word, self.interned.names.intern(name));
+        }
+        Some(*id)
     }
 
     /// An integer of at most `limit` digits, without a sign.
-    #[inline]
+    #[inline(always)]
     fn digits(&mut self, limit: usize) -> Option<u64> {
-        let (digits, mut number) = (self.rest(), 0_u64);
-        let start = self.at;
-        while let Some(digit @ b'0'..=b'9') = digits.get(self.at - start) {
-            number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
-            self.at += 1;
-        }
-        let length = self.at - start;
+        let digits = self.rest();
+        let (number, length) = atoi_simd::parse_prefix_pos::<u64, false>(digits).ok()?;
+        self.at += length;
         // JSON has no leading zeros.
         let is_valid = length == 1 || (2..=limit).contains(&length) && digits[0] != b'0';
         is_valid.then_some(number)
     }
 
+    #[inline(always)]
     fn unsigned(&mut self) -> Option<u64> {
         self.skip_spaces();
         self.digits(MAX_TIME_DIGITS)
