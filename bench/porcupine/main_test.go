@@ -60,6 +60,8 @@ func TestModelsTellLegalFromIllegal(t *testing.T) {
 			0 ok write
 			1 invoke read
 			1 ok read null`},
+		{"unknown addition may count", "counter", porcupine.Ok, "0 invoke add -2\n1 invoke read\n1 ok read -2"},
+		{"addition counts once", "counter", porcupine.Illegal, "0 invoke add 2\n1 invoke read\n1 ok read 4"},
 		{"keys are independent", "register", porcupine.Ok, `
 			key=a 0 invoke write 1
 			key=a 0 ok write

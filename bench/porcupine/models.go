@@ -31,6 +31,10 @@ var objects = map[string]object{
 		"contains": {contains, single, truth},
 		"read":     {read, nothing, list},
 	}},
+	"counter": {model: counterModel, functions: map[string]signature{
+		"add":  {add, integer, nothing},
+		"read": {read, nothing, integer},
+	}},
 	"queue":           {functions: queueFunctions, model: queueModel},
 	"unordered-queue": {functions: queueFunctions, model: bagModel},
 	"append-list": {model: appendListModel, functions: map[string]signature{
@@ -109,6 +113,22 @@ func registerModel(*history) porcupine.Model {
 				return true, asked.argument
 			}
 			return true, state
+		},
+	}
+}
+
+// counterModel: the state is the sum.
+func counterModel(*history) porcupine.Model {
+	return porcupine.Model{
+		Partition: byKey,
+		Init:      func() any { return 0 },
+		Hash:      func(state any) uint64 { return mix(uint64(state.(int))) },
+		Step: func(state, input, output any) (bool, any) {
+			asked := input.(call)
+			if asked.function == read {
+				return state == output, state
+			}
+			return true, state.(int) + asked.argument
 		},
 	}
 }

@@ -71,6 +71,7 @@ const (
 	pair
 	truth
 	list
+	integer
 )
 
 // signature is a function of an object with the shapes of its argument and of what it observes.
@@ -136,6 +137,10 @@ func (d *decoder) call(e *event) (asked, error) {
 		return asText(key, signature.function, argument, expected)
 	}
 	result := call{key: key, function: signature.function}
+	if signature.argument == integer {
+		err = json.Unmarshal(e.Value, &result.argument)
+		return result, err
+	}
 	if result.argument, err = d.value(argument); err != nil {
 		return nil, err
 	}
@@ -169,6 +174,10 @@ func (d *decoder) answer(e *event) (any, error) {
 		var matched bool
 		err := json.Unmarshal(e.Value, &matched)
 		return matched, err
+	case integer:
+		var sum int
+		err := json.Unmarshal(e.Value, &sum)
+		return sum, err
 	case list:
 		return d.list(e.Value)
 	}

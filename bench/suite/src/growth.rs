@@ -7,10 +7,12 @@ mod inputs;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::ensure;
 
 use self::inputs::Input::{self, BySession, Generated, Night, Nothing, Run, Table};
+use super::checker::{build_porcupine, decides};
 use super::report::{Bound, Report};
 use super::system::{Usage, usage};
 use super::work_folder;
@@ -18,10 +20,12 @@ use super::work_folder;
 const FACTOR: u64 = 10;
 const MOST_CPU_GROWTH: f64 = 20.0;
 const MOST_MEMORY_GROWTH: f64 = 12.0;
+const LEAST_OVER_PORCUPINE: f64 = 8.0;
 const ROUNDS: usize = 3;
 
 const USUAL: &str = "Usual shapes";
 const HARD: &str = "Hard shapes";
+const REGISTERS: &str = "Registers beside Porcupine";
 const TIMES: [&str; 2] = ["CPU", "CPU, tenfold"];
 const MEMORIES: [&str; 2] = ["memory", "memory, tenfold"];
 
@@ -62,6 +66,7 @@ const USUAL_SHAPES: &[Shape] = &[
     shape("mutex, a violation", Generated("mutex --unknown 3 --violations 1"), 5_000, CHECK),
     shape("kv, 4 % unknown", Generated("kv --unknown 4"), 1_500, CHECK),
     shape("kv, a violation", Generated("kv --keys 10 --unknown 2 --violations 1"), 5_000, CHECK),
+    shape("kv, one key, a violation", Generated("kv --unknown 3 --violations 1"), 1_000, CHECK),
     shape("set, 5 % unknown", Generated("set --unknown 5"), 20_000, CHECK),
     shape("counter", Generated("counter"), 5_000, CHECK),
     shape("queue, 5 % unknown", Generated("queue --unknown 5"), 20_000, CHECK),
@@ -84,20 +89,26 @@ const USUAL_SHAPES: &[Shape] = &[
     shape("`compare`", Night, 400, "compare IN IN"),
 ];
 
+const HARD_TIME: Duration = Duration::from_secs(5);
+const CHECK_HARD: &str = "check IN --jobs 1 --check-time-limit 5s";
+
 /// docs/design/checkers.md says why. They have to end within their limit.
 const HARD_SHAPES: &[Shape] = &[
+    shape("counter, 20 % unknown", Generated("counter --unknown 20"), 1_000, CHECK_HARD),
+    shape("kv, 100 clients", Generated("kv --concurrency 100"), 1_000, CHECK_HARD),
     shape(
-        "counter, 20 % unknown",
-        Generated("counter --unknown 20"),
-        1_000,
-        "check IN --jobs 1 --check-time-limit 5s",
+        "cas-register, a violation beside 10 % unknown",
+        Generated("cas-register --unknown 10 --violations 1"),
+        3_000,
+        CHECK_HARD,
     ),
-    shape(
-        "kv, 100 clients",
-        Generated("kv --concurrency 100"),
-        1_000,
-        "check IN --jobs 1 --check-time-limit 5s",
-    ),
+];
+
+/// Porcupine decides these. Both checkers use all cores.
+const REGISTER_SHAPES: &[Shape] = &[
+    shape("100 keys, 2 % unknown", Generated("register --keys 100 --unknown 2"), 50_000, "check IN"),
+    shape("1,000 keys, 20 clients", Generated("register --keys 1000 --concurrency 20"), 50_000, "check IN"),
+    shape("one key, 5 clients", Generated("register --concurrency 5"), 5_000, "check IN"),
 ];
 
 #[derive(Debug, clap::Args)]
@@ -112,7 +123,8 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let shakedown = super::given_or_built(arguments.binary.as_deref(), &work)?;
     let method = format!(
         "Each command gets an input of the given size in operations or runs, and one {FACTOR} times as large. The figures are those of the \
-         whole process. Histories come from `shakedown generate`, and are checked with one thread."
+         whole process. Histories come from `shakedown generate`, and are checked with one thread, apart from the last table. \
+         `unknown` counts the two inputs that were not decided, for hard shapes within 5 s."
     );
     let mut report = Report::new("growth", "How the cost of commands grows", &method);
 
@@ -126,6 +138,9 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
             }
         }
     }
+    let (porcupine, version) = build_porcupine(root, &work)?;
+    report.method += &format!(" Porcupine is {version}.");
+    compare(&mut report, &shakedown, &porcupine, &folder)?;
     std::fs::remove_dir_all(&folder)?;
 
     let [cpu, memory] = [TIMES, MEMORIES].map(|[small, large]| {
@@ -143,6 +158,48 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     ensure!(
         cpu <= MOST_CPU_GROWTH && memory <= MOST_MEMORY_GROWTH,
         "a command grows too fast; see bench/growth.md"
+    );
+    Ok(())
+}
+
+/// Gives Porcupine the hard shapes and the registers.
+fn compare(report: &mut Report, shakedown: &Path, porcupine: &Path, folder: &Path) -> anyhow::Result<()> {
+    for shape in HARD_SHAPES {
+        let mut unknown = 0.0;
+        for factor in [1, FACTOR] {
+            let input = shape.input.made(shakedown, shape.size * factor, folder)?;
+            unknown += f64::from(!decides(porcupine, &input, shape.input.model(), HARD_TIME)?);
+        }
+        report.add(HARD, shape.name, &[("unknown, Porcupine", unknown, "")]);
+    }
+
+    for shape in REGISTER_SHAPES {
+        let size = shape.size * FACTOR;
+        let input = shape.input.made(shakedown, size, folder)?;
+        for _ in 0..ROUNDS {
+            let ours = shape.measure(shakedown, FACTOR, folder)?;
+            let theirs =
+                usage(Command::new(porcupine).arg(&input).args([shape.input.model(), "60", "8000000000"]))?;
+            ensure!(ours.code == 0 && theirs.code == 0, "a checker has failed on {}", shape.name);
+
+            let figures = [
+                ("size", size as f64, ""),
+                ("CPU", ours.seconds, "s"),
+                ("CPU, Porcupine", theirs.seconds, "s"),
+                ("ratio", theirs.seconds / ours.seconds, "×"),
+            ];
+            report.add(REGISTERS, shape.name, &figures);
+        }
+    }
+
+    let ratios = REGISTER_SHAPES.iter().map(|shape| report.median(REGISTERS, shape.name, "ratio"));
+    let least = ratios.fold(f64::INFINITY, f64::min);
+    report.goal(
+        "porcupine",
+        "its CPU time over ours, at least",
+        least,
+        "×",
+        Bound::AtLeast(LEAST_OVER_PORCUPINE),
     );
     Ok(())
 }

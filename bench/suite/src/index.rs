@@ -13,9 +13,8 @@ use xtask::files::read_json;
 const PAGE: &str = "docs/benchmarks.md";
 
 /// For each benchmark: the name of its files in `bench/`, its arguments after `cargo xtask bench`, and its question.
-pub(super) const BENCHMARKS: [(&str, &str, &str); 14] = [
-    ("checker", "checker", "Which histories do the checker and Porcupine decide?"),
-    ("ratios", "checker --ratios", "How fast are the checker and Porcupine where both decide?"),
+pub(super) const BENCHMARKS: [(&str, &str, &str); 13] = [
+    ("checker", "checker", "How do the checker and Porcupine compare?"),
     ("growth", "growth", "What does each command need for ten times the input?"),
     ("transactions", "transactions", "How fast are transactions checked, and with how much memory?"),
     ("recorder", "recorder", "How many operations per second can a run record?"),

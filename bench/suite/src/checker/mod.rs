@@ -58,9 +58,6 @@ pub(crate) struct Arguments {
     /// Only the dozen small histories, which take two minutes
     #[arg(long)]
     quick: bool,
-    /// Only the histories that both checkers decided in `bench/checker.json`, which give the ratios; writes `bench/ratios.md`
-    #[arg(long, conflicts_with_all = ["quick", "only", "files"])]
-    ratios: bool,
     /// Only the generated histories whose name contains this; files are always measured
     #[arg(long, value_name = "SUBSTRING")]
     only: Option<String>,
@@ -78,12 +75,7 @@ pub(crate) struct Arguments {
 /// Runs the benchmark. What is wrong with a history does not keep the others from being measured.
 pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let work = work_folder(root)?;
-    let mut subjects = histories::selected(arguments, &work)?;
-    if arguments.ratios {
-        // Most of the hour goes to histories on which Porcupine reaches a limit.
-        let whole: Report = xtask::files::read_json(&root.join("bench/checker.json"))?;
-        subjects.retain(|subject| whole.median(HISTORIES, &subject.name, "ratio: check").is_finite());
-    }
+    let subjects = histories::selected(arguments, &work)?;
 
     let generator: Vec<String> = match &arguments.generator {
         Some(command) => command.split_whitespace().map(str::to_owned).collect(),
@@ -104,8 +96,7 @@ pub(crate) fn run(root: &Path, arguments: &Arguments) -> anyhow::Result<()> {
         LIMITS.time.as_secs(),
         LIMITS.memory_bytes >> 30
     );
-    let name = if arguments.ratios { "ratios" } else { "checker" };
-    let mut report = Report::new(name, "The checker, measured", &method);
+    let mut report = Report::new("checker", "The checker, measured", &method);
     let mut complaints = Vec::new();
     for subject in &subjects {
         subject.prepare(&generator)?;
@@ -277,6 +268,13 @@ impl Answer {
     }
 }
 
+/// Whether a checker decides a history in this time.
+pub(crate) fn decides(program: &Path, file: &Path, model: &str, time: Duration) -> anyhow::Result<bool> {
+    let answer = ask(&mut Command::new(program), file, model, &Budget { time, ..LIMITS })?;
+    ensure!(answer.verdict != Verdict::Failed, "{}: {}", program.display(), answer.note);
+    Ok(answer.is_definite())
+}
+
 /// Runs `program` with `FILE MODEL SECONDS BYTES` after its own arguments.
 fn ask(program: &mut Command, file: &Path, model: &str, limits: &Budget) -> anyhow::Result<Answer> {
     let (seconds, bytes) = (limits.time.as_secs(), limits.memory_bytes);
@@ -337,7 +335,7 @@ fn go_version() -> Option<String> {
 
 /// Builds the Go program into `work`, an absolute path, and says which version of Porcupine it pins. Go fetches that when it is
 /// not there yet.
-fn build_porcupine(root: &Path, work: &Path) -> anyhow::Result<(PathBuf, String)> {
+pub(crate) fn build_porcupine(root: &Path, work: &Path) -> anyhow::Result<(PathBuf, String)> {
     let program = work.join("porcupine");
     xtask::process::execute(go(root, "build").arg("-o").arg(&program).arg("."))?;
     let version = version(go(root, "list").args(["-m", "github.com/anishathalye/porcupine"]));

@@ -34,6 +34,12 @@ pub(super) enum Input {
 }
 
 impl Input {
+    /// Empty unless it is generated.
+    pub(super) fn model(self) -> &'static str {
+        let Self::Generated(options) = self else { return "" };
+        options.split(' ').next().unwrap_or_default()
+    }
+
     pub(super) fn made(self, shakedown: &Path, size: u64, folder: &Path) -> anyhow::Result<PathBuf> {
         let path =
             folder.join(format!("{:x}", BuildHasherDefault::<DefaultHasher>::new().hash_one((self, size))));
