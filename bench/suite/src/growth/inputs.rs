@@ -15,6 +15,8 @@ use crate::system::usage;
 
 const SESSIONS: u32 = 10;
 const OPERATIONS_PER_SECOND: u64 = 1000;
+/// That of the results that this release writes.
+const RESULT_FORMAT: u32 = 4;
 /// One run of a night in so many fails.
 const FAILING_EVERY: u64 = 5;
 
@@ -139,7 +141,7 @@ fn results(runs: u64, path: &Path) -> anyhow::Result<()> {
     let mut out = BufWriter::new(File::create(path)?);
     for run in 1..=runs {
         let mut result = json!({
-            "run": run, "outcome": "valid", "code": 0, "reason": "4,000 completed operations passed.", "started_ms": run, "seconds": 31,
+            "schema": RESULT_FORMAT, "run": run, "outcome": "valid", "code": 0, "reason": "4,000 completed operations passed.", "started_ms": run, "seconds": 31,
             "target_version": "1", "target_digest": "a".repeat(64), "build_digest": "b".repeat(64), "seed_version": 1, "repro": "shakedown run raft",
             "figures": {"ok": 4000 + run % 89, "ok_per_s": 130 + run % 17, "p50_ms": 3, "p99_ms": 20 + run % 7},
         });
