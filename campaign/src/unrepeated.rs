@@ -38,7 +38,9 @@ impl Worsening {
     }
 
     fn of_failures(cell: &str, sides: [&[&Row]; 2]) -> Vec<Self> {
-        let samples = sides.map(|rows| Vec::from_iter(rows.iter().copied().map(Sample::of)));
+        let has_failures = |sample: &Sample<'_>| !sample.failures.is_empty();
+        let samples =
+            sides.map(|rows| Vec::from_iter(rows.iter().copied().map(Sample::of).filter(has_failures)));
         let compared = |failure: &SampledFailure<'_>| {
             let [before, after] = samples.each_ref().map(|side| {
                 side.iter()

@@ -67,30 +67,32 @@ extern "C" fn on_abort(signal: i32) {
 }
 
 /// The allocator of the system, for which a failure is a shortage.
+///
+/// Its functions are not inlined, because the program that installs it is not optimized, and would compile them itself.
 #[derive(Debug)]
 pub struct Allocator;
 
 // SAFETY: each function passes its arguments to `System`, and returns the result unchanged or not at all.
 unsafe impl GlobalAlloc for Allocator {
-    #[inline]
+    #[inline(never)]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller has the same obligations.
         granted(unsafe { System.alloc(layout) })
     }
 
-    #[inline]
+    #[inline(never)]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller has the same obligations.
         granted(unsafe { System.alloc_zeroed(layout) })
     }
 
-    #[inline]
+    #[inline(never)]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
         // SAFETY: the caller has the same obligations.
         granted(unsafe { System.realloc(block, layout, bytes) })
     }
 
-    #[inline]
+    #[inline(never)]
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         // SAFETY: the caller has the same obligations.
         unsafe { System.dealloc(block, layout) }
