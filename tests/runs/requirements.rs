@@ -1,5 +1,5 @@
 //! Real runs record the evidence for their requirements, and are not valid without it. The rules themselves are tested on
-//! generated facts in `harness/src/judge/tests.rs`.
+//! generated facts in `crates/harness/src/judge/tests.rs`.
 
 use checker::RunOutcome::{Valid, Violation};
 use proptest::test_runner::{Config, TestRunner};

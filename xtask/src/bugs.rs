@@ -15,7 +15,7 @@ use serde::Deserialize;
 
 use crate::bounded;
 
-const BUGS: &str = "cli/src/reproduce/bugs.toml";
+const BUGS: &str = "crates/cli/src/reproduce/bugs.toml";
 /// Most runs show the bug, so several in a row do not miss it by chance.
 const ATTEMPTS: u64 = 5;
 /// More than the longest load and the slowest start need.

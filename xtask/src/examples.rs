@@ -22,7 +22,7 @@ const PYTHON: [&str; 7] = [
 /// One folder per system. Their files have the same names, so each is checked alone.
 const SYSTEMS: &str = "targets/systems";
 /// The same for the descriptions of known bugs.
-const OF_BUGS: &str = "cli/src/reproduce";
+const OF_BUGS: &str = "crates/cli/src/reproduce";
 
 /// Validates all descriptions and campaigns against their schemas, and lints and type-checks the programs in Python.
 pub(crate) fn check_python(root: &Path) -> anyhow::Result<()> {

@@ -127,7 +127,7 @@ fn compare_checkers(root: &Path, seed: u64) -> anyhow::Result<()> {
 fn compare_disks(root: &Path, seed: u64) -> anyhow::Result<()> {
     for test in crate::cargo::programs("machine", "test --package machine --lib --no-run")? {
         let mut command = Command::new(test);
-        command.args(["--ignored", "kernel"]).current_dir(root.join("machine"));
+        command.args(["--ignored", "kernel"]).current_dir(root.join("crates/machine"));
         ensure!(
             command.env("PROPTEST_RNG_SEED", seed.to_string()).status()?.success(),
             "a simulated disk and the kernel disagree; `PROPTEST_RNG_SEED={seed} cargo test --release -p machine --lib -- \

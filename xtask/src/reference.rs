@@ -38,7 +38,7 @@ const DESCRIPTION_SOURCES: [&str; 10] = [
     "workloads/src/bytes/limits.rs",
     "workloads/src/own.rs",
 ];
-const CAMPAIGN_SOURCES: [&str; 1] = ["harness/src/campaign/blocks.rs"];
+const CAMPAIGN_SOURCES: [&str; 1] = ["crates/harness/src/campaign/blocks.rs"];
 
 /// Rewrites the generated files.
 pub(crate) fn write(root: &Path) -> anyhow::Result<()> {
@@ -70,8 +70,11 @@ fn files(root: &Path) -> anyhow::Result<[(&'static str, String); 4]> {
     Ok([
         ("docs/reference/description.md", description_page),
         ("docs/reference/campaign.md", campaign_page),
-        ("cli/src/new/description.schema.json", schema::text(description_schema)),
-        ("cli/src/new/campaign.schema.json", schema::text(schema::of("shakedown campaign", &campaign))),
+        ("crates/cli/src/new/description.schema.json", schema::text(description_schema)),
+        (
+            "crates/cli/src/new/campaign.schema.json",
+            schema::text(schema::of("shakedown campaign", &campaign)),
+        ),
     ])
 }
 

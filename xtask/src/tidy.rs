@@ -16,6 +16,11 @@ use anyhow::ensure;
 /// Files longer than this state the reason in their module documentation ("Long because …").
 const LONG_FILE_LINES: usize = 600;
 
+/// The crates that have a folder in the root, and the folder of all others.
+const AT_ROOT: [&str; 8] =
+    ["node", "nemesis", "workloads", "checker", "reports", "history", "targets", "xtask"];
+const CRATES: &str = "crates";
+
 /// Which crates of the workspace a crate may depend on. The arrows of ARCHITECTURE.md.
 const LAYERS: [(&str, &[&str]); 17] = [
     ("internal", &[]),
@@ -88,13 +93,12 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
         complaints.extend(layer(root, name, allowed)?);
     }
     let mut files = Vec::new();
-    for name in LAYERS.iter().map(|(name, _)| *name).chain(["src", "tests", "bench", "workspace-hack"]) {
+    for name in AT_ROOT.into_iter().chain([CRATES, "src", "tests", "bench"]) {
         collect(&root.join(name), "rs", &mut files)?;
     }
     for file in &files {
         let text = crate::files::read(file)?;
-        let shown = file.strip_prefix(root).unwrap_or(file);
-        complaints.extend(source(shown, &text));
+        complaints.extend(source(from_crate(root, file), &text));
     }
 
     complaints.extend(doors::check(root, &files)?);
@@ -117,9 +121,16 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// The path of a file as the rules name it: from the folder of its crate on.
+fn from_crate<'a>(root: &Path, file: &'a Path) -> &'a Path {
+    let inner = file.strip_prefix(root).unwrap_or(file);
+    inner.strip_prefix(CRATES).unwrap_or(inner)
+}
+
 /// The workspace crates and the forbidden crates in a manifest's `[dependencies]`.
 fn layer(root: &Path, name: &str, allowed: &[&str]) -> anyhow::Result<Vec<String>> {
-    let used = dependencies(&crate::files::read(&root.join(name).join("Cargo.toml"))?)?;
+    let parent = if AT_ROOT.contains(&name) { root.to_owned() } else { root.join(CRATES) };
+    let used = dependencies(&crate::files::read(&parent.join(name).join("Cargo.toml"))?)?;
     let pure = PURE.iter().find(|(crate_name, _)| *crate_name == name).map_or(&[][..], |(_, banned)| banned);
     let mut complaints = Vec::new();
     for used in &used {
@@ -144,7 +155,7 @@ fn pages(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
     let mut pages = crate::files::entries(root)?;
     pages.retain(|path| path.extension().is_some_and(|extension| extension == "md"));
 
-    for name in LAYERS.iter().map(|(name, _)| *name).chain(["bench", "deploy", "docs", "examples"]) {
+    for name in AT_ROOT.into_iter().chain([CRATES, "bench", "deploy", "docs", "examples"]) {
         collect(&root.join(name), "md", &mut pages)?;
     }
 
@@ -209,6 +220,17 @@ mod tests {
         let manifest =
             "[package]\nname = 1\n[dependencies]\nserde = \"1\"\ntokio.workspace = true\n\n[lints]\nx = 1\n";
         assert_eq!(dependencies(manifest).unwrap(), ["serde", "tokio"]);
+    }
+
+    #[test]
+    fn rules_reach_the_crates_that_are_not_in_the_root() {
+        let root = tempfile::tempdir().unwrap();
+        let files = [root.path().join("crates/harness/src/judge/a.rs")];
+        std::fs::create_dir_all(files[0].parent().unwrap()).unwrap();
+        std::fs::write(&files[0], "use crate::run::Run; fn f(a: A) { a.schema }").unwrap();
+
+        assert_eq!(harness::check(root.path(), &files).unwrap().len(), 1);
+        assert_eq!(doors::check(root.path(), &files).unwrap().len(), 1);
     }
 
     #[test]

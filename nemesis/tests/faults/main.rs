@@ -1,7 +1,7 @@
 //! Faults of three real processes that send bytes to each other through attributed links.
 
 mod clocks;
-#[path = "../../../machine/tests/common/mod.rs"]
+#[path = "../../../crates/machine/tests/common/mod.rs"]
 mod common;
 mod custom;
 mod disks;

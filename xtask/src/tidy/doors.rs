@@ -66,7 +66,7 @@ const PHRASES: [(&[&str], &[&str]); 5] = [
 pub(super) fn check(root: &Path, files: &[PathBuf]) -> anyhow::Result<Vec<String>> {
     let mut sources = Vec::new();
     for file in files {
-        let name = file.strip_prefix(root).unwrap_or(file).to_string_lossy().into_owned();
+        let name = super::from_crate(root, file).to_string_lossy().into_owned();
         sources.push((name, crate::files::read(file)?));
     }
 

@@ -30,7 +30,7 @@ pub(super) fn check(crates: &[&str]) -> anyhow::Result<BTreeSet<String>> {
             if !differences.is_empty() {
                 complaints.insert(format!(
                     "`cargo {verb} -p {name}` compiles packages again, because it lacks the features {}; \
-                     ask for them in workspace-hack/Cargo.toml, or in the manifest of a program",
+                     ask for them in crates/workspace-hack/Cargo.toml, or in the manifest of a program",
                     differences.join(", ")
                 ));
             }

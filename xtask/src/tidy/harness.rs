@@ -62,7 +62,7 @@ pub(super) fn check(root: &Path, files: &[PathBuf]) -> anyhow::Result<Vec<String
     let is_test =
         |file: &Path| file.ends_with("tests.rs") || file.parent().is_some_and(|dir| dir.ends_with("tests"));
     for file in files.iter().filter(|file| !is_test(file)) {
-        let shown = file.strip_prefix(root)?.to_string_lossy();
+        let shown = super::from_crate(root, file).to_string_lossy();
         let in_cli = shown.strip_prefix("cli/src/").map(|name| format!("{CLI}/{name}"));
         let Some(name) = shown.strip_prefix("harness/src/").or(in_cli.as_deref()) else { continue };
 

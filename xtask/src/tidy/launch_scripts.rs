@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::files::entries;
 
-const FOLDERS: [&str; 3] = ["targets", "examples", "cli/src/reproduce"];
+const FOLDERS: [&str; 3] = ["targets", "examples", "crates/cli/src/reproduce"];
 
 pub(super) fn check(root: &Path) -> anyhow::Result<Vec<String>> {
     let mut complaints = Vec::new();

@@ -333,7 +333,7 @@ mod tests {
         assert!(has(&all("etcd"), "operation:compact"));
         assert!(has(&all("etcd --net switch"), "packet"));
         assert!(!has(&all("postgres"), "partition"));
-        let program = "../examples/maelstrom/broadcast.py --workload broadcast";
+        let program = "../../examples/maelstrom/broadcast.py --workload broadcast";
         assert_eq!(all(program), "partition,latency,pause", "it keeps its state in memory");
     }
 

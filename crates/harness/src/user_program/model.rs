@@ -431,7 +431,7 @@ mod tests {
     #[test]
     fn models_in_python_agree_with_the_built_in_ones() {
         let histories = std::env::var("SHAKEDOWN_CASES").map_or(HISTORIES, |number| number.parse().unwrap());
-        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/models");
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/models");
         let models = [("register.py", Spec::Register), ("elements.py", Spec::Set), ("fifo.py", Spec::Queue)];
         for (file, spec) in models {
             let words = vec!["python3".to_owned(), file.to_owned()];

@@ -17,7 +17,7 @@ use std::path::Path;
 use self::markdown::Page;
 
 fn assert_is_stored(name: &str, page: &Page) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference").join(name);
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference").join(name);
     expect_test::expect_file![path].assert_eq(page.text());
 }
 

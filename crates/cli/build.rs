@@ -15,7 +15,7 @@ fn main() {
 /// `None` without Git, and for a copy of the sources that is not a checkout.
 fn commit() -> Option<String> {
     // An unpacked copy can be inside the repository of another project.
-    if git(&["rev-parse", "--show-prefix"])? != "cli/" {
+    if git(&["rev-parse", "--show-prefix"])? != "crates/cli/" {
         return None;
     }
     git(&["ls-files", "--error-unmatch", "build.rs"])?;

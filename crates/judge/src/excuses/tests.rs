@@ -317,11 +317,11 @@ fn page_of_the_manual_has_the_table() {
         format!("| {signs} | {} | {standing}: `{because}` |\n", row.when)
     };
     let page = format!(
-        "<!-- Generated from judge/src/excuses.rs. -->\n# Excuses\n\n\
+        "<!-- Generated from crates/judge/src/excuses.rs. -->\n# Excuses\n\n\
          A failure that a run has seen is a violation or a [doubt](../design/incidents.md#doubts), unless a recorded fact excuses it. This table \
          has all such facts.\nThe first row that covers a failure decides. `verdict.json` and the report list excused failures too.\n\n\
          | failures | nodes and time | standing |\n|---|---|---|\n{}",
         String::from_iter(TABLE.iter().map(line))
     );
-    expect_test::expect_file!["../../../docs/reference/excuses.md"].assert_eq(&page);
+    expect_test::expect_file!["../../../../docs/reference/excuses.md"].assert_eq(&page);
 }

@@ -1,1 +1,0 @@
-../../../deploy/gitlab-ci.yml

@@ -1,1 +1,0 @@
-../../../deploy/shakedown.sh

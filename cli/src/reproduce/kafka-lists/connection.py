@@ -1,1 +1,0 @@
-../../../../targets/systems/kafka/connection.py

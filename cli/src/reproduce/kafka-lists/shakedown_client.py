@@ -1,1 +1,0 @@
-../../../../targets/systems/shared/shakedown_client.py

@@ -1,1 +1,0 @@
-../../../../targets/systems/kafka/transactions.py

@@ -1,0 +1,1 @@
+../../../../deploy/gitlab-ci.yml

@@ -1,0 +1,1 @@
+../../../../../targets/systems/shared/shakedown_client.py

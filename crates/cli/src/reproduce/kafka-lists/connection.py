@@ -1,0 +1,1 @@
+../../../../../targets/systems/kafka/connection.py
