@@ -27,7 +27,14 @@ use crate::http::{self, CONNECT_TIMEOUT, Call, Incoming, last_cause, timed_out};
 static BUILDER: LazyLock<reqwest::Client> = LazyLock::new(|| http::client(Duration::ZERO));
 
 /// The connection to a node while no request uses it. A request that finds none opens one.
-pub(super) type Idle = Arc<Mutex<Option<SendRequest<Body>>>>;
+pub(super) type Idle = Arc<Mutex<Option<Used>>>;
+
+#[derive(Debug)]
+pub(super) struct Used {
+    sender: SendRequest<Body>,
+    /// Whether its last request had a body.
+    had_body: bool,
+}
 
 /// What tells servers apart: address, `Host`, TLS, and whether the port is that for clients.
 pub(super) type ServerKey = (SocketAddr, Option<String>, bool, bool);
@@ -53,14 +60,14 @@ struct Shared {
 
 /// A connection that is used by a request. It closes unless it is given back.
 pub(crate) struct Busy {
-    sender: SendRequest<Body>,
+    used: Used,
     idle: Idle,
 }
 
 impl Busy {
     /// Call it once the whole response has arrived.
     pub(crate) fn give_back(self) {
-        *self.idle.lock() = Some(self.sender);
+        *self.idle.lock() = Some(self.used);
     }
 }
 
@@ -82,6 +89,13 @@ impl HttpServer {
             idle: destination.idle(),
             destination,
         }))
+    }
+
+    /// For a new client of a server that may refuse a request without reading its body, and then take that for the beginning of the next
+    /// request. The last client has ended with an error, so its connection is closed if its request had a body.
+    pub(crate) fn without_unread_body(self) -> Self {
+        self.0.idle.lock().take_if(|used| used.had_body);
+        self
     }
 
     pub(crate) fn login(&self) -> &Login {
@@ -116,6 +130,7 @@ impl HttpServer {
     pub(crate) async fn send(&self, request: reqwest::Request) -> Result<Incoming, Exchange> {
         let limit = request.timeout().copied().unwrap_or(self.0.timeout);
         let mut deadline = Instant::now() + limit;
+        let had_body = request.body().is_some();
         let mut request =
             self.on_the_wire(request).map_err(|error| Exchange::NotConnected(error.to_string()))?;
 
@@ -123,7 +138,7 @@ impl HttpServer {
             let idle = self.0.idle.lock().take();
             let is_new = idle.is_none();
             let mut sender = match idle {
-                Some(sender) => sender,
+                Some(used) => used.sender,
                 None => self.connect(limit, &mut deadline).await?,
             };
 
@@ -134,7 +149,7 @@ impl HttpServer {
             };
             match timeout_at(deadline, sent).await.map_err(timed_out)? {
                 Ok(response) => {
-                    let busy = Busy { sender, idle: self.0.idle.clone() };
+                    let busy = Busy { used: Used { sender, had_body }, idle: self.0.idle.clone() };
                     return Ok(Incoming::new(Response::map(response, Body::wrap), Some((busy, deadline))));
                 }
                 Err(mut failed) => match failed.take_message().filter(|_| !is_new) {
@@ -286,6 +301,35 @@ mod tests {
             heads[1],
             format!("GET //%C3%A4%20b?q=%22c%22 HTTP/1.1\r\naccept: */*\r\nhost: {address}\r\n\r\n")
         );
+    }
+
+    #[tokio::test]
+    async fn body_that_a_refusal_has_left_unread_does_not_reach_the_next_request() {
+        let (listener, address) = listen().await;
+        let (heads, mut received) = tokio::sync::mpsc::unbounded_channel();
+        tokio::spawn(async move {
+            loop {
+                let mut stream = BufReader::new(listener.accept().await.unwrap().0);
+                let heads = heads.clone();
+                tokio::spawn(async move {
+                    let mut line = String::new();
+                    while stream.read_line(&mut line).await.is_ok_and(|read| read > 0) {
+                        if line.ends_with("\r\n\r\n") {
+                            heads.send(std::mem::take(&mut line)).unwrap();
+                            stream.write_all(REFUSAL).await.unwrap();
+                        }
+                    }
+                });
+            }
+        });
+
+        let connector = Connector::default().with(&Connections::default());
+        let request = |method| connector.at(address).http(LIMIT).without_unread_body().request(method, "/");
+        http::exchange(request(Method::PUT).with(|request| request.body("123"))).await.unwrap();
+        http::exchange(request(Method::GET)).await.unwrap();
+
+        assert!(received.recv().await.unwrap().starts_with("PUT /"));
+        assert!(received.recv().await.unwrap().starts_with("GET /"));
     }
 
     #[tokio::test]

@@ -43,7 +43,14 @@ pub(super) struct HttpClient {
 
 impl HttpClient {
     pub(super) fn new(table: Table, node: &Destination, timeout: Duration) -> Self {
-        Self { server: node.http(timeout), table, answer: None, timeout, step: None, version: None }
+        Self {
+            server: node.http(timeout).without_unread_body(),
+            table,
+            answer: None,
+            timeout,
+            step: None,
+            version: None,
+        }
     }
 
     /// How a request is sent, with the version that was read for it.
