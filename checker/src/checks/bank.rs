@@ -23,17 +23,21 @@
 //! not detect stale reads. Totals do not depend on operations of unknown outcome. The definitions follow
 //! Jepsen's `bank`; accounts that are inserted and deleted follow its variant for YugabyteDB.
 
+mod odd_account;
+
 use std::cmp::Reverse;
 
 use history::{History, Operations, Outcome, ValueId};
+use internal::text::grouped;
 use rustc_hash::FxHashMap;
 use serde_json::{Value, json};
 
+use self::odd_account::{OddAccount, last_transfers};
 use crate::checks::inspection::{Doubt, Inspection, Proof, Row, doubt_if, each_key, inspect};
 use crate::checks::writer_index::WriterIndex;
 use crate::grouping::Keyed;
-use crate::text::{Text, capitalized, count};
-use crate::verdict::Unchecked;
+use crate::text::{Text, capitalized, count, joined};
+use crate::verdict::{Observation, Unchecked};
 use crate::{Budget, CheckError, Finding};
 
 /// Checks a bank.
@@ -96,6 +100,9 @@ struct Bank {
     reads: Vec<usize>,
 }
 
+/// How many balances a sentence quotes.
+const MAX_LISTED: usize = 12;
+
 /// All accounts belong to one bank.
 const PLACE: u32 = 0;
 
@@ -156,11 +163,14 @@ impl Bank {
             (self.total, self.total_read_by) = (total, Some(reads[0]));
             inspection.remark = Some(Unchecked(&format!("whether {total} was the initial total")).note());
         }
+        let totals = self.reads.iter().map(|at| (*at, sum(&read(*at))));
+        let wrong = Vec::from_iter(totals.filter(|(_, total)| *total != self.total));
+
         let mut last_read_of: FxHashMap<ValueId, usize> = FxHashMap::default();
         for (at, read) in self.reads.iter().map(|at| (*at, read(*at))) {
             inspection.meter.check_time()?;
             if sum(&read) != self.total {
-                inspection.report("wrong-total", at, |text| self.wrong_total(text, at, &read));
+                inspection.report("wrong-total", at, |text| self.wrong_total(text, at, &read, &wrong));
             }
             for (account, balance) in read {
                 let is_repeated = last_read_of.insert(account, at) == Some(at);
@@ -174,16 +184,58 @@ impl Bank {
         doubt_if(is_alone, "there is no `open` and only one read, so there is no total to compare with")
     }
 
-    fn wrong_total(&self, text: Text, at: usize, read: &[Account]) -> Proof {
+    /// `wrong` are all reads with a wrong total, each with that total.
+    fn wrong_total(&self, text: Text, at: usize, read: &[Account], wrong: &[(usize, i128)]) -> Proof {
         let (found, wanted, accounts) = (sum(read), self.total, count(read.len(), "account"));
         let change = if found < wanted { "disappeared" } else { "appeared" };
         let mut damage = format!("money {change}: {accounts} had {found} in total instead of {wanted}");
         if let Some(other) = self.total_read_by {
             damage += &format!(", the total that {} read at {}", text.who(other), text.ended(other));
         }
-        let (who, balances) = (capitalized(&text.who(at)), text.show(text.operations.output(at)));
-        let sentence = format!("{damage}. {who} read {balances} at {}", text.ended(at));
-        Proof::by(&[self.total_read_by.as_slice(), &[at]].concat(), sentence)
+        let listed = read.iter().take(MAX_LISTED).map(|(name, balance)| {
+            format!(
+                "{}: {}",
+                text.show(*name).trim_matches('"'),
+                balance.map_or("null".to_owned(), |balance| balance.to_string())
+            )
+        });
+        let balances = joined(listed.chain((read.len() > MAX_LISTED).then(|| "…".to_owned())), ", ");
+        let mut sentence =
+            format!("{damage}. {} read {balances} at {}", capitalized(&text.who(at)), text.ended(at));
+
+        let totals = || wrong.iter().map(|(_, total)| *total);
+        if let (2.., Some(least), Some(most)) = (wrong.len(), totals().min(), totals().max()) {
+            let range = if least == most { String::new() } else { format!(", from {least} to {most}") };
+            let reads = count(self.reads.len(), "read");
+            sentence += &format!(". {} of {reads} had a wrong total{range}", grouped(wrong.len() as u64));
+        }
+
+        // Transfers that are open during a read can explain any balance, and the last read has the fewest of them.
+        let odd = |&(at, total): &(usize, i128)| {
+            OddAccount::find(text.operations, self.opened?, at, total > wanted)
+        };
+        if let Some(odd) = odd(&(at, found)) {
+            let sentence = format!("{sentence}. Account {}", odd.sentence(text));
+            return Proof::by(&[&odd.transfers[..], &[at]].concat(), sentence).showing(
+                text,
+                at,
+                &[odd.entry],
+                &[],
+            );
+        }
+        sentence.extend(
+            wrong
+                .last()
+                .and_then(odd)
+                .map(|odd| format!(". In the last one, account {}", odd.sentence(text))),
+        );
+
+        let operations =
+            [self.total_read_by.as_slice(), &last_transfers(text.operations, at), &[at]].concat();
+        let mut proof = Proof::by(&operations, sentence);
+        let has = vec![format!("{found} in total")];
+        proof.observations.push(Observation { operation: text.operations.index(at), has, lacks: Vec::new() });
+        proof
     }
 
     /// Reports what is wrong with an account that a read returned.

@@ -314,8 +314,11 @@ impl Case {
             0 => Extent::of_operations(self.shown_by.len(), operations),
             lost => Extent::of_writes(lost, operations),
         });
+
+        // The extent has the number of lost writes.
+        let is_counted = !self.times.is_empty();
         self.anomaly.affected = (!self.times.is_empty()).then(|| Affected::at(self.times));
-        if self.more > 0 && !self.many.is_empty() {
+        if self.more > 0 && !self.many.is_empty() && !is_counted {
             self.anomaly.explanation += &format!(" {} {} in all.", grouped(self.more as u64 + 1), self.many);
         }
         if self.more > 0 {
