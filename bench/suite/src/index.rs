@@ -42,7 +42,7 @@ different builds, so compare figures only within one page. [bench/README.md](../
 ";
 
 const FOOT: &str = "
-[Figures measured by hand](../bench/by-hand.md) cover large history files, models in Python, simulated clocks, images, the
+[Figures measured by hand](../bench/by-hand.md) cover models in Python, simulated clocks, images, the
 detection of planted and other bugs, and the time for builds and tests.
 ";
 
