@@ -71,8 +71,11 @@ pub(crate) fn of_sweep(
 
     let details =
         plain::details(run, sweep, entries, Path::new(""), &Layout { is_verbose: true, ..Layout::default() });
-    let description =
-        format!("{record}Tried {}.\n{details}\nrepeat: {}\n", crashes::tried(sweep), verdict.repro);
+    let description = format!(
+        "{record}Tried {}.\n{details}\nrepeat: {}\n",
+        crashes::tried(sweep),
+        run.repeat("the run").lines("  ")
+    );
 
     let time = Duration::from(run.end) + sweep.elapsed();
     let mut case = test_case(&cell(run).swept(), status(run, || description.clone()), time);
@@ -213,7 +216,7 @@ fn description(run: &Run) -> String {
     for (check, note) in checks.filter_map(|check| Some((check, check.note.as_ref()?))) {
         let _ = writeln!(out, "{}: {}", check.name, clip(note, MAX_CHARACTERS));
     }
-    format!("{out}repeat: {}\n", verdict.repro)
+    format!("{out}repeat: {}\n", run.repeat("the run").lines("  "))
 }
 
 /// A record, and the details for which it has no room: a long proof, or the output of a command.

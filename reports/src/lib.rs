@@ -29,6 +29,7 @@ mod faults;
 mod glossary;
 mod hits;
 mod incidents;
+mod instruction;
 mod junit;
 mod latency;
 mod load;

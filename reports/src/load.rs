@@ -25,6 +25,7 @@ use crate::assertions::Assertions;
 use crate::evidence::traced::Traced;
 use crate::failure;
 use crate::faults::{self, Fault};
+use crate::instruction::Instruction;
 use crate::logs::reader::Context;
 use crate::logs::sources::Sources;
 use crate::logs::{self, Log};
@@ -273,6 +274,11 @@ impl Run {
     /// The command with which a terminal ends. Files have the whole one, because they are read with other versions and machines.
     pub(crate) fn short_repro(&self) -> String {
         self.origin.short_repro.clone().unwrap_or_else(|| self.verdict.repro.clone())
+    }
+
+    /// How the reader of `page`, a file in the directory of the run, repeats it.
+    pub(crate) fn repeat(&self, page: &str) -> Instruction {
+        Instruction::repeat(&self.verdict.repro, self.origin.needs.as_ref(), ".", page)
     }
 
     pub(crate) fn has_commands(&self) -> bool {

@@ -30,6 +30,7 @@ use crate::diagram::Diagram;
 use crate::errors::Errors;
 use crate::expect::{self, Expectation};
 use crate::failure::{self, plain};
+use crate::instruction::Instruction;
 use crate::load::Run;
 use crate::logs::Log;
 use crate::metrics::Metrics;
@@ -47,6 +48,9 @@ pub(crate) use self::crashes::render as of_sweep;
 const MAX_SHORT_ANOMALIES: usize = 200;
 /// The maximum length of a headline, in characters: about two lines.
 const HEADLINE_CHARACTERS: usize = 200;
+
+/// What the advice of a command calls the page.
+const THIS_PAGE: &str = "this page";
 
 /// How many errors of clients are listed.
 const MAX_ERRORS: usize = 10;
@@ -67,7 +71,7 @@ struct Page<'a> {
     /// What was tested, in one line.
     facts: Vec<Fact>,
     /// The commands with which a reader goes on, each with a short label.
-    commands: Vec<(&'static str, String)>,
+    commands: Vec<(&'static str, Instruction)>,
     /// The drawing that proves the first anomaly, with its name for assistive technology.
     diagram: Option<(String, Diagram)>,
     /// In its place: the output of the command that failed, with its heading.
@@ -180,8 +184,18 @@ impl<'a> Page<'a> {
             self.take_proof(first);
         }
 
+        let moments = || views.iter().flat_map(|view| &view.run.moments);
+        let has_lines = moments().any(|moment| !moment.log.is_empty())
+            || views.iter().any(|view| !view.run.mentions.lines.is_empty());
+        let contents =
+            [(moments().any(|moment| !moment.events.is_empty()), "events"), (has_lines, "log lines")];
+        let contents =
+            Vec::from_iter(contents.iter().filter(|(is_there, _)| *is_there).map(|(_, name)| *name));
+
         self.about_anomalies = match first_of_each_kind(&verdict.anomalies).count() {
-            0 | 1 => format!("{} with events and log lines", plural(verdict.anomalies.len(), "proof")),
+            0 | 1 => {
+                plural(verdict.anomalies.len(), "proof") + &text::prefixed(" with ", &contents.join(" and "))
+            }
             _ => format!("the proofs, by kind: {}", tally(known, &verdict.anomalies)),
         };
         self.more_anomalies = &verdict.anomalies[views.len()..];
@@ -257,10 +271,10 @@ pub(crate) fn of_run(
     page.facts = context::system(run);
     page.conclusion.rows.extend(run.incidents.failed_tests());
     page.problems = &run.problems;
-    page.commands.push(("Repeat", verdict.repro.clone()));
-    page.commands.extend(first.map(|_| ("Logs", crate::merged::logs_command(".", first))));
-    let logs = run.deciding_failure().and_then(|failure| crate::merged::logs_of_doubt(".", failure));
-    page.commands.extend(logs.map(|command| ("Logs", command)));
+    page.commands.push(("Repeat", run.repeat(THIS_PAGE)));
+    let of_doubt = run.deciding_failure().and_then(|failure| crate::merged::logs_of_doubt(".", failure));
+    let logs = first.map(|_| crate::merged::logs_command(".", first)).into_iter().chain(of_doubt);
+    page.commands.extend(logs.map(|command| ("Logs", Instruction::beside(&command, THIS_PAGE))));
 
     let tested = (verdict.outcome == RunOutcome::Valid).then(|| Tested::of(run, metrics));
 
@@ -322,7 +336,10 @@ pub(crate) fn of_history(
         Fact::new("Model", &info.model),
         Fact::new("Claim", format!("{}, {}", info.claim, info.claimed_by)),
     ];
-    page.commands.push(("Repeat", info.command.clone()));
+    page.commands.push((
+        "Repeat",
+        Instruction::new(&info.command, "It needs the history, which this page does not contain."),
+    ));
 
     let reading = vec![
         Fact::new("Format", &info.format),

@@ -14,6 +14,7 @@ use history::{Nanos, RunEvent};
 
 use crate::load::Run;
 use crate::metrics::Metrics;
+use crate::svg::text_width;
 
 /// The width of every plot, in CSS pixels.
 const WIDTH: f64 = 1080.0;
@@ -100,6 +101,12 @@ impl Frame {
         (self.x(from.as_secs_f64()), self.x(to.as_secs_f64()))
     }
 
+    /// The label of a point on the time axis. It is empty if the edge of the plot would cut it.
+    fn label(&self, time_s: f64) -> String {
+        let label = format!("{} s", (time_s * 1000.0).round() / 1000.0);
+        if self.x(time_s) + text_width(&label) / 2.0 <= WIDTH { label } else { String::new() }
+    }
+
     /// The horizontal position of a point in time, in CSS pixels.
     fn x(&self, time_s: f64) -> f64 {
         let share = (time_s - self.start_s) / (self.end_s - self.start_s);
@@ -150,11 +157,6 @@ fn guarded(
 ) -> Drawing {
     let svg = catch_unwind(AssertUnwindSafe(|| draw(title, &caption).map_err(|error| error.to_string())));
     Drawing { name, title, caption, svg: svg.unwrap_or_else(|_| Err("the layout code panicked".to_owned())) }
-}
-
-fn seconds_label(s: f64) -> String {
-    let rounded = (s * 1000.0).round() / 1000.0;
-    format!("{rounded} s")
 }
 
 #[cfg(test)]

@@ -66,19 +66,23 @@ pub(crate) fn phrase(cause: Cause, is_one: bool) -> String {
     }
 }
 
+/// The number of kinds that the system can have, which is the total on all pages.
+fn possible(results: &[SituationResult]) -> usize {
+    let is_impossible = |reason: &Reason| matches!(reason.cause, Cause::NotPossible | Cause::NotPromised);
+    results.iter().filter(|one| !one.not_reached.as_ref().is_some_and(is_impossible)).count()
+}
+
 /// `5 of 11 kinds of generated scenarios`; `None` if the run was not meant to have any.
 pub(crate) fn words(results: &[SituationResult]) -> Option<String> {
     let reached = results.iter().filter(|one| one.not_reached.is_none()).count();
-    (!results.is_empty()).then(|| format!("{reached} of {} kinds of generated scenarios", results.len()))
+    (!results.is_empty()).then(|| format!("{reached} of {} kinds of generated scenarios", possible(results)))
 }
 
 /// The kinds that more time or an option would add, and those that no run of this system can have.
 pub(crate) fn unreached(results: &[SituationResult]) -> Vec<Note> {
-    let causes = Vec::from_iter(results.iter().filter_map(|one| Some(one.not_reached.as_ref()?.cause)));
-    let impossible =
-        causes.iter().filter(|cause| matches!(cause, Cause::NotPossible | Cause::NotPromised)).count();
-    let possible = results.len() - impossible;
-    let lacking = causes.len() - impossible;
+    let possible = possible(results);
+    let impossible = results.len() - possible;
+    let lacking = results.iter().filter(|one| one.not_reached.is_some()).count() - impossible;
 
     let mut notes = Vec::new();
     if lacking > 0 {

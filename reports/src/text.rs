@@ -91,6 +91,9 @@ pub(crate) fn by_outcome(counts: Counts) -> String {
 pub(crate) fn versioned(name: &str, version: &str) -> String {
     match version {
         "" | RunInfo::UNKNOWN_VERSION => name.to_owned(),
+        version if version.split(' ').next().is_some_and(|first| first.eq_ignore_ascii_case(name)) => {
+            version.to_owned()
+        }
         version => format!("{name} {version}"),
     }
 }

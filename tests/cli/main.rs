@@ -13,6 +13,7 @@ mod follow;
 mod generate;
 mod install;
 mod interrupt;
+mod layout;
 mod logs;
 mod new_machine;
 mod own_files;

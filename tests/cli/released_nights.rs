@@ -21,7 +21,7 @@ const BUGS: [(&str, &str); 2] = [("known", "b50a1698"), ("kv", "038ed7b0")];
 const SWITCH: &str = "network namespaces (switch)";
 
 /// A folder with the files of an archive, whose campaign is in `night`.
-fn unpacked(release: &str, archive: &str) -> Folder {
+pub(crate) fn unpacked(release: &str, archive: &str) -> Folder {
     println!("{release}/{archive}");
     let dir = Folder::in_memory();
     let file = File::open(format!("{ROOT}/tests/released/{release}/{archive}.tar.gz")).unwrap();

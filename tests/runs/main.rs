@@ -7,6 +7,7 @@
 mod common;
 
 mod aims;
+mod artifact;
 mod assertions;
 mod campaign;
 mod checkout;

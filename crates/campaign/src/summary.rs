@@ -189,7 +189,7 @@ impl Row {
         self.result.as_ref().and_then(|result| result.coverage.as_ref()).is_some_and(|run| run.is_cut_off)
     }
 
-    /// Whether the page of the campaign may link to its report, which a merge then has to copy.
+    /// Whether the page of the campaign may link to its report among its findings.
     pub fn is_notable(&self) -> bool {
         let sweep = self.result.as_ref().and_then(|result| result.figures.sweep);
         self.status != Status::Passed || self.flaky || sweep.is_some_and(|sweep| sweep.other_findings > 0)
@@ -242,6 +242,15 @@ impl Summary {
     /// The runs that have a result.
     pub fn results(&self) -> impl Iterator<Item = (&Row, &RunResult)> {
         self.runs.iter().filter_map(|row| Some((row, row.result.as_ref()?)))
+    }
+
+    /// The runs whose reports its page may link to, in their order. A release check links all that it has made.
+    pub fn published_runs(&self) -> Vec<&Row> {
+        let compared = self.comparison.iter().flat_map(|comparison| &comparison.runs);
+        let mut rows = Vec::from_iter(self.runs.iter().chain(compared));
+        rows.retain(|row| row.result.is_some() && (self.comparison.is_some() || row.is_notable()));
+        rows.sort_by_key(|row| row.planned.run);
+        rows
     }
 
     /// The faults that the plan or one of its runs lacks, with repetitions.

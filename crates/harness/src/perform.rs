@@ -4,6 +4,7 @@
 
 mod killed_logs;
 mod log_sources;
+mod needs;
 pub(crate) mod private_values;
 mod record;
 pub(crate) mod survey;

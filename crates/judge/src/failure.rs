@@ -9,7 +9,7 @@ use checker::symptom::Symptom;
 use history::{Nanos, NodeId, Outcome};
 use serde::{Deserialize, Serialize};
 
-use crate::origin::Promise;
+use crate::origin::{Needs, Promise};
 
 /// A proof of up to this many operations is shown whole.
 pub const MAX_PROOF_OPERATIONS: usize = 6;
@@ -172,6 +172,8 @@ pub struct Commands {
     /// Starts the server on the data that a crash test has kept.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs: Option<Needs>,
 }
 
 fn is_none(count: &usize) -> bool {

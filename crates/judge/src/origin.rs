@@ -74,6 +74,9 @@ pub struct Origin {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub short_repro: Option<String>,
 
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub needs: Option<Needs>,
+
     /// The path of the report as the CI system knows it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub report: Option<String>,
@@ -117,6 +120,24 @@ impl Origin {
 /// Whether an operation was open at some time of [`Origin::own_outage`].
 pub fn meets_outage(operation: &Operation, outage: Option<(Nanos, Nanos)>) -> bool {
     outage.is_some_and(|(from, to)| operation.call < to && operation.ret.is_none_or(|ret| ret >= from))
+}
+
+/// What a repeat on another machine needs, besides the directory of the run.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Needs {
+    /// Whether it needs files of the project that `rerun` cannot be given.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub checkout: bool,
+    /// The file name of the server, if the directory has no copy of it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub server: Option<String>,
+    /// The names of environment variables, which may have secrets.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub variables: Vec<String>,
+    /// The commit of the checkout and of the server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
 }
 
 /// The first line in any log that names a class of exceptions.

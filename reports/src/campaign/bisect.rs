@@ -2,29 +2,22 @@
 
 use campaign::{Bug, Summary};
 
-use super::finding::with_visible_characters;
+use crate::instruction::{FOLDER, Instruction};
 
-/// What a reader has to change in the commands.
-pub(crate) const ADVICE: &str = "Run this in the checkout, with your build command in place of `make`";
-
-/// `place` is the path of the campaign. A commit that is not known has a name in capitals, for the reader to replace.
-pub(crate) fn commands(summary: &Summary, bug: &Bug, place: &str) -> String {
+/// A commit that is not known has a name in capitals, for the reader to replace.
+pub(crate) fn commands(summary: &Summary, bug: &Bug) -> Instruction {
     let bad = hash(&bug.build.commit).unwrap_or("HEAD");
 
     // A regression came after the baseline, whenever a night has last passed.
     let last_pass = bug.last_pass.as_ref().filter(|_| summary.comparison.is_none());
     let good = last_pass.and_then(|pass| hash(&pass.commit)).unwrap_or("LAST_GOOD_COMMIT");
 
-    let place = match place {
-        "" => ".".to_owned(),
-        _ if place.starts_with('-') => format!("./{place}"),
-        _ => place.to_owned(),
-    };
-    let [place, id] = [&place, &bug.id].map(|word| shlex::try_quote(word).unwrap_or_default());
-    let script = format!("make || exit 125; shakedown campaign retest {place} {id}").replace('\'', r"'\''");
-    format!(
-        "git bisect start {bad} {good}\n{}",
-        with_visible_characters(&format!("git bisect run sh -c '{script}'"))
+    let id = shlex::try_quote(&bug.id).unwrap_or_default();
+    let script = format!("make || exit 125; shakedown campaign retest {FOLDER}/summary.json {id}")
+        .replace('\'', r"'\''");
+    Instruction::new(
+        &format!("git bisect start {bad} {good} && git bisect run sh -c '{script}'"),
+        "Run it in a checkout, in the folder in which the campaign ran, with your build command in place of `make`. `summary.json` is beside `index.html`.",
     )
 }
 

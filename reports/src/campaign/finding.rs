@@ -9,7 +9,8 @@ use judge::run_health::NOT_STARTED;
 use judge::text::share;
 
 use super::answer::standing;
-use crate::text::{abridged, clip, commit, is_unprintable, joined, plural, prefixed};
+use crate::instruction::Instruction;
+use crate::text::{abridged, clip, commit, joined, plural, prefixed};
 
 /// The longest name of a symptom, in characters.
 const TITLE_CHARACTERS: usize = 160;
@@ -286,7 +287,8 @@ fn proofs(occurrences: &[RunSymptom<'_>]) -> String {
 
     let shared = facts.join(", and ");
     let shared = if count > 1 && !shared.is_empty() {
-        format!(" All {count} proofs {shared}.")
+        let all = if count == 2 { "Both".to_owned() } else { format!("All {count}") };
+        format!(" {all} proofs {shared}.")
     } else {
         String::new()
     };
@@ -301,9 +303,12 @@ fn started_before(summary: &Summary, row: &Row) -> Option<String> {
     Some(started.compared_with(&build, Some(summary.plan.date)))
 }
 
-/// The command that repeats a run on any machine. `rerun` would need a directory of the machine that has run it.
+/// The page in whose folder the directories of runs are.
+pub(crate) const PAGE: &str = "the campaign's `index.html`";
+
+/// The command of a run with all its options. One with `rerun` would name a directory of the machine that has run it.
 pub(crate) fn repro(row: &Row) -> String {
-    let command = match &row.result {
+    match &row.result {
         Some(result) if !result.repro.is_empty() && !result.repro.starts_with("shakedown rerun ") => {
             result.repro.clone()
         }
@@ -311,49 +316,14 @@ pub(crate) fn repro(row: &Row) -> String {
             let words = row.planned.arguments.iter().map(|word| quoted(word));
             format!("shakedown run {}", Vec::from_iter(words).join(" "))
         }
-    };
-    with_visible_characters(&command)
+    }
 }
 
-/// The same command for a shell, in which `printf` writes the characters that no report shows.
-pub(super) fn with_visible_characters(command: &str) -> String {
-    let mut out = String::new();
-    let mut quote = None;
-    let mut is_escaped = false;
-    for c in command.chars() {
-        if is_unprintable(c) {
-            let octal: String = c.to_string().bytes().map(|byte| format!("\\{byte:03o}")).collect();
-            let quote = String::from_iter(quote);
-            out += &format!("{quote}\"$(printf '{octal}')\"{quote}");
-            continue;
-        }
+/// How a reader repeats a run. The record of a failure says what its directory lacks.
+pub(crate) fn repeat(row: &Row) -> Instruction {
+    let directory = row.result.as_ref().and_then(|result| result.directory.as_deref());
+    let incidents = row.result.iter().flat_map(|result| result.anomalies.iter().chain(&result.doubts));
+    let mut needs = incidents.filter_map(|incident| incident.failure.as_ref()?.commands.needs.as_ref());
 
-        match c {
-            _ if std::mem::take(&mut is_escaped) => {}
-            '\\' if quote != Some('\'') => is_escaped = true,
-            '\'' | '"' if quote.is_none() => quote = Some(c),
-            _ if quote == Some(c) => quote = None,
-            _ => {}
-        }
-        out.push(c);
-    }
-    out
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-    use crate::text::printable;
-
-    proptest! {
-        #![proptest_config(ProptestConfig::with_cases(32))]
-        #[test]
-        fn shell_reads_the_shown_command_as_the_original(word in "[a '\"`$\\\\\n\r\u{1b}\u{202e}]{0,12}") {
-            let shown = printable(&with_visible_characters(&format!("printf %s {}", quoted(&word))));
-            let output = std::process::Command::new("sh").args(["-c", &shown]).output().unwrap();
-            prop_assert_eq!(String::from_utf8(output.stdout).unwrap(), word);
-        }
-    }
+    Instruction::repeat(&repro(row), directory.and(needs.next()), directory.unwrap_or_default(), PAGE)
 }

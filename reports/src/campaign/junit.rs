@@ -13,7 +13,7 @@ use history::MissingFault;
 use quick_junit::{NonSuccessKind, Property, Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
 use super::entries::{entries, findings};
-use super::finding::{Finding, Topic, Words, repro};
+use super::finding::{Finding, Topic, Words, repeat};
 use super::{answer, exploration};
 use crate::failure::plain;
 use crate::junit::{test_case, with_finding};
@@ -233,7 +233,7 @@ fn description(occurrences: &[RunSymptom<'_>], mut others: &str) -> String {
         let evidence = record.map_or_else(|| clip(&one.sentence(), MAX_CHARACTERS) + "\n", plain::text);
         let _ = write!(text, "seed {}{test}: {evidence}", row.planned.seed);
 
-        let _ = writeln!(text, "  repeat: {}", repro(row));
+        let _ = writeln!(text, "  repeat: {}", repeat(row).lines("    "));
         text.extend(row.report().map(|report| format!("  report: {report}\n")));
         let commands =
             record.iter().flat_map(|record| record.commands.logs.iter().chain(&record.commands.start));

@@ -55,13 +55,22 @@ impl KnownEntry {
         (!offered.is_empty()).then(|| Self::of_entries(offered))
     }
 
-    /// Each of them once.
+    /// Each of them once, without those that an entry for more combinations covers.
     pub(super) fn of_entries(all: impl IntoIterator<Item = Known>) -> Self {
         let mut entry = Self::default();
         let mut listed = BTreeSet::new();
-        for known in all {
+        let all = Vec::from_iter(all);
+        let is_covered = |known: &Known| {
+            let mut wider = known
+                .cell
+                .match_indices('/')
+                .map(|(end, _)| Known { cell: known.cell[..end].to_owned(), ..known.clone() });
+            wider.any(|wider| all.contains(&wider))
+        };
+
+        for known in all.iter().filter(|known| !is_covered(known)) {
             entry.covers_all_tests |= known.name.is_none() && is_of_command(known.anomaly_kind());
-            let fields = fields(&known);
+            let fields = fields(known);
             if listed.insert(fields.clone()) {
                 let _ = writeln!(entry.table, "[[known]]\n{}", fields.join("\n"));
                 let _ = writeln!(entry.item, "{{ {} }},", fields.join(", "));

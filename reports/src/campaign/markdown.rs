@@ -3,14 +3,14 @@
 //! GitHub drops a job summary of more than 1 MiB per step, and rejects a comment of more than 65,536 characters. The text fits
 //! into both.
 
-use campaign::{Gone, Row, RunSymptom, Status, Summary, SymptomAge};
+use campaign::{Gone, RunSymptom, Status, Summary, SymptomAge};
 use judge::failure::MAX_LOG_LINES;
 
 use super::entries::entries;
-use super::finding::{Finding, Topic, Words, age, repro, title};
+use super::finding::{Finding, PAGE, Topic, Words, age, repeat, repro, title};
 use super::known_entry::{KnownEntry, WITHOUT_FILE};
 use super::{accepting, bisect};
-use crate::published::note_on;
+use crate::instruction::Instruction;
 use crate::text::{clip, commit, joined, prefixed, printable};
 use crate::{code_spans, failure};
 
@@ -151,7 +151,8 @@ fn entry(finding: &Finding<'_>, max_lines: usize) -> String {
         entry += &format!("  - {}\n", escaped(&origin));
     }
     if finding.has_evidence() {
-        let evidence = record.map_or_else(|| command(finding.rows[0]), |record| format!("\n{record}"));
+        let evidence =
+            record.map_or_else(|| command(&repeat(finding.rows[0])), |record| format!("\n{record}"));
         entry.extend(evidence.lines().map(|line| prefixed("  ", line) + "\n"));
     }
     entry
@@ -164,15 +165,13 @@ fn record(one: &RunSymptom<'_>, max_lines: usize) -> Option<String> {
 
     let directory = one.row.result.as_ref()?.directory.as_ref();
     let run = directory.map(|path| format!("**Run:** {}\n\n", with_code(&format!("`{path}`"))));
-    Some(run.unwrap_or_default() + &failure::markdown::body(&record, max_lines))
+    record.commands.needs.take_if(|_| directory.is_none());
+    let body = failure::markdown::body(&record, max_lines, directory.map_or("", String::as_str), PAGE);
+    Some(run.unwrap_or_default() + &body)
 }
 
-/// The id of a new bug or a regression, and its text for an issue tracker. `directory` is the path of the campaign.
-pub(crate) fn issue<'a>(
-    summary: &Summary,
-    finding: &Finding<'a>,
-    directory: &str,
-) -> Option<(&'a str, String)> {
+/// The id of a new bug or a regression, and its text for an issue tracker.
+pub(crate) fn issue<'a>(summary: &Summary, finding: &Finding<'a>) -> Option<(&'a str, String)> {
     let age = age(summary, &finding.occurrences);
     let is_regression = age.is_some_and(SymptomAge::is_failing_regression);
     let bug = finding
@@ -203,11 +202,10 @@ pub(crate) fn issue<'a>(
     let listed = String::from_iter(listed.map(|one| format!("- {}\n", example(one, PROOF_CHARACTERS))));
     text += &match record {
         Some(record) => record + &prefixed("\n**Further symptoms:**\n\n", &listed),
-        None => format!("{listed}\nTo repeat it:\n\n{}\n", command(finding.rows[0])),
+        None => format!("{listed}\n**To repeat the test:** {}\n", command(&repeat(finding.rows[0]))),
     };
 
-    let commands = block(&bisect::commands(summary, bug, directory));
-    text += &format!("\nWhich commit was it? {}:\n\n{commands}\n", bisect::ADVICE);
+    text += &format!("\n**To find the commit:** {}\n", command(&bisect::commands(summary, bug)));
     Some((&bug.id, text))
 }
 
@@ -216,9 +214,8 @@ fn example(one: &RunSymptom<'_>, limit: usize) -> String {
     format!("**{}**, seed {}: {sentence}", escaped(&title(&one.symptom)), one.row.planned.seed)
 }
 
-fn command(row: &Row) -> String {
-    let command = repro(row);
-    block(&command) + &prefixed("\n\n", &note_on(&command).unwrap_or_default())
+fn command(Instruction { command, advice }: &Instruction) -> String {
+    format!("{}\n\n{}", with_code(advice), block(command))
 }
 
 /// A code block. Its fence is longer than every run of backticks in the code.

@@ -41,7 +41,7 @@ pub struct Files {
     pub bugs: Vec<(String, String)>,
 }
 
-/// Renders a campaign. `place` is the path of its directory as the CI system knows it, for links in `junit.xml` and for commands.
+/// Renders a campaign. `place` is the path of its directory as the CI system knows it, for links in `junit.xml`.
 ///
 /// # Errors
 /// When the template or the XML cannot be rendered.
@@ -55,11 +55,11 @@ pub fn render(summary: &Summary, place: &str) -> Result<Files, ReportError> {
 /// Those of [`render`].
 pub fn render_with(summary: &Summary, published: &Summary, place: &str) -> Result<Files, ReportError> {
     let entries = entries::entries(published);
-    let issues = entries.iter().filter_map(|entry| markdown::issue(published, entry, place));
+    let issues = entries.iter().filter_map(|entry| markdown::issue(published, entry));
     let bugs = Vec::from_iter(issues.map(|(id, text)| (id.to_owned(), text)));
 
     Ok(Files {
-        html: generated("index.html", crate::page::campaign(summary, &bugs, place))?,
+        html: generated("index.html", crate::page::campaign(summary, &bugs))?,
         junit: generated("junit.xml", junit::render(summary, place))?,
         markdown: markdown::render(published),
         bugs,

@@ -14,7 +14,8 @@ use judge::run::stored::read_finding_events;
 
 use super::stops;
 use crate::faults::Fault;
-use crate::load::or_empty;
+use crate::instruction::Instruction;
+use crate::load::{Run, or_empty};
 use crate::logs::sources::{LogFile, Sources};
 use crate::logs::{self, Log};
 use crate::proof::Proof;
@@ -126,6 +127,11 @@ impl<'a> Entry<'a> {
         let quoted = shlex::try_quote(&script).ok()?;
 
         self.has(START_SCRIPT).then(|| format!("sh {quoted}"))
+    }
+
+    /// The same for the reader of `page`, who may be on another machine.
+    pub(crate) fn start(&self, run: &Run, folder: &str, page: &str) -> Option<Instruction> {
+        Some(Instruction::start(&self.command(folder)?, run.origin.needs.as_ref(), page))
     }
 
     /// Names and values.
@@ -255,8 +261,8 @@ impl Section {
 
 /// The first crash, and the second one if the failure needed it.
 fn outages(finding: &CrashFinding, history: &History) -> Vec<Fault> {
-    let Some(cut) = &finding.cut else { return Vec::new() };
-    let mut outages = vec![outage(cut.crash, cut.time, history)];
+    let mut outages = Vec::from_iter(finding.cut.iter().map(|cut| outage(cut.crash, cut.time, history)));
+    let first = finding.cut.as_ref().map(|cut| cut.time);
 
     // The second crash follows the writes after the first start. From then on a trial only reads, as its final operations do.
     let operations = &history.operations;
@@ -264,7 +270,7 @@ fn outages(finding: &CrashFinding, history: &History) -> Vec<Fault> {
     let reads =
         Vec::from_iter(positions().filter(|at| operations.is_final(*at)).map(|at| operations.function(at)));
     let writes = positions().filter(|at| !reads.contains(&operations.function(*at)));
-    let last_write = writes.filter_map(|at| operations.ret(at)).max().filter(|time| *time > cut.time);
+    let last_write = writes.filter_map(|at| operations.ret(at)).max().filter(|time| Some(*time) > first);
 
     outages.extend(finding.second_crash.zip(last_write).map(|(crash, time)| outage(crash, time, history)));
     outages

@@ -24,6 +24,9 @@ pub(crate) fn tried(sweep: &Sweep) -> String {
     let shared = if classes_tried > states { " (some leave the same state)" } else { "" };
     let states = plural(states as usize, "crash state");
 
+    if classes_tried == 0 && classes > 0 {
+        return format!("{states}; none of the {} kinds of crashes was tested to its end", grouped(classes));
+    }
     format!("{states}, covering {} of {} kinds of crashes{shared}", grouped(classes_tried), grouped(classes))
 }
 

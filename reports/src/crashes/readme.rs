@@ -6,6 +6,7 @@ use judge::incident::{Doubt, Excuse, Standing};
 
 use super::entry::Entry;
 use super::file_operations;
+use crate::instruction::Instruction;
 use crate::load::Run;
 use crate::summary;
 use crate::text::{joined, printable, versioned, wall, wrapped};
@@ -24,7 +25,7 @@ pub(super) fn text(run: &Run, entry: &Entry<'_>) -> String {
     let sections = [
         ("Expected", expected(run, entry)),
         ("Observed", observed(entry)),
-        ("To reproduce", reproduction(entry)),
+        ("To reproduce", reproduction(run, entry)),
         ("File operations", cut.map(|cut| around_crash(entry, cut)).unwrap_or_default()),
         ("Client operations", client_operations(entry)),
         ("End of the logs", logs(entry)),
@@ -89,15 +90,17 @@ fn observed(entry: &Entry<'_>) -> String {
     out
 }
 
-fn reproduction(entry: &Entry<'_>) -> String {
-    let Some(command) = entry.command("") else { return String::new() };
+fn reproduction(run: &Run, entry: &Entry<'_>) -> String {
+    let Some(Instruction { command, advice }) = entry.start(run, "", "this file") else {
+        return String::new();
+    };
     let about = paragraph(&format!(
-        "The script has the server's command line. It starts the server on a temporary copy of nodes/*/data, \
+        "{advice} The script has the server's command line. It starts the server on a temporary copy of nodes/*/data, \
          so this folder stays unchanged. {}",
         entry.about_data()
     ));
 
-    format!("{INDENT}{command}\n{INDENT}SERVER=/path/to/another/build {command}\n\n{about}")
+    format!("{INDENT}{command}\n\n{about}")
 }
 
 fn around_crash(entry: &Entry<'_>, cut: &Cut) -> String {
@@ -139,5 +142,6 @@ fn origin(run: &Run) -> String {
          A power failure may lose what was not synced.",
         run.info.suite_version
     ));
-    format!("{about}\n{INDENT}{}\n", run.verdict.repro)
+    let Instruction { command, advice } = run.repeat("the whole run, two levels above this one");
+    format!("{about}\n{INDENT}{command}\n\n{}", paragraph(&advice))
 }

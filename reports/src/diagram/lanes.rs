@@ -4,17 +4,19 @@
 
 use checker::Anomaly;
 use history::Operation;
+use internal::lists::distinct;
 
 use super::Background;
 
 use super::leaders::{LEADER_ROW, draw_leaders, leaders};
 use super::scene::{Axis, BESIDE, Bar, Names, Scene};
+use crate::op::is_transaction;
 use crate::surroundings::Surroundings;
 use crate::svg::{Anchor, Svg, bold_width};
 use crate::text::{grouped, moment, plural, prefixed, shortened};
 
 const LEFT: f64 = 10.0;
-/// The room behind the last operation, for its label and for operations without an end.
+/// The least room behind the last operation, for operations without an end.
 const RIGHT: f64 = 190.0;
 const CAPTION: &str = "Each process has a row. The order of all starts and ends is exact, and distances have no \
     meaning. Hatched: outcome unknown. Dashed outline: failed.";
@@ -50,7 +52,8 @@ pub(crate) fn draw(
     });
     let axis = Axis::fitted(LEFT, &labelled.collect::<Vec<_>>());
     let (first, last) = axis.ends();
-    let width = axis.at(last) + RIGHT;
+    let width =
+        axis.at(last) + bars.iter().map(|bar| bold_width(&bar.label) + 2.0 * BESIDE).fold(RIGHT, f64::max);
     let leaders = leaders(background.events, first, last);
     let mut scene = Scene::new(width, Names::Apart, axis, &bars);
     scene.top += if leaders.is_empty() { 0.0 } else { LEADER_ROW };
@@ -76,5 +79,13 @@ pub(crate) fn draw(
 fn subject(operations: &[&Operation]) -> String {
     let is_common = operations.iter().all(|operation| operation.key == operations[0].key);
     let key = operations[0].key.as_deref().filter(|_| is_common).unwrap_or_default();
-    plural(operations.len(), "operation") + &prefixed(" on ", &shortened(key, 40))
+
+    // Without a key, only the functions of the proof are shown.
+    let has_no_keys =
+        operations.iter().all(|operation| operation.key.is_none() && !is_transaction(operation));
+    let functions =
+        distinct(operations.iter().filter(|_| has_no_keys).map(|operation| shortened(&operation.f, 20)));
+    plural(operations.len(), "operation")
+        + &prefixed(" on ", &shortened(key, 40))
+        + &prefixed(" of the functions ", &functions.join(", "))
 }

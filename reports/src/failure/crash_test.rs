@@ -18,6 +18,8 @@ use crate::faults::active;
 use crate::load::Run;
 use crate::text::{joined, plural, shortened};
 
+const UNDAMAGED: &str = "No file was damaged: the server started on all that it had written to its files.";
+
 pub(super) fn of_all(dir: &RunPaths, run: &Run, sweep: &Sweep) -> Vec<Failure> {
     // The report names what cannot be read.
     let entries = entry::read_all(dir, sweep, &run.verdict, &run.sources, &mut Vec::new());
@@ -59,6 +61,7 @@ fn of_finding(run: &Run, sweep: &Sweep, entry: &Entry<'_>) -> Failure {
     failure.faults = failure.period.map(|period| circumstances.named(period.seen)).unwrap_or_default();
 
     if failure.damaged_files.is_empty() {
+        failure.notes.extend(has_all_writes(finding).then(|| UNDAMAGED.to_owned()));
         failure.notes.extend(next_operation(finding));
     }
     failure.log = last_lines(entry);
@@ -86,7 +89,8 @@ fn circumstances<'a>(entry: &'a Entry<'_>, evidence: &Evidence<'_>, failure: &Fa
     }
 
     let words = match (finding.second_crash, &finding.cut, failure.period) {
-        (Some(second), ..) => format!(" after a second crash: {}", second.description()),
+        (Some(second), None, _) => format!(" after {}", second.description()),
+        (Some(second), Some(_), _) => format!(" after a second crash: {}", second.description()),
         (None, Some(cut), _) => format!(" after {}", cut.crash.description()),
         (None, None, _) if finding.has_failing_data => " with {data} set back to an earlier state".to_owned(),
         (None, None, Some(period)) if entry.stops.is_some() => {
@@ -106,6 +110,15 @@ fn damaged_file(damage: &FileDamage) -> DamagedFile {
         damage: damage.effect().to_owned(),
         is_named_by_server: damage.is_named,
     }
+}
+
+/// Only a power failure, a repeated set-up and a return to earlier data take something from the files.
+fn has_all_writes(finding: &CrashFinding) -> bool {
+    let crashes = Vec::from_iter(finding.cut.iter().map(|cut| cut.crash).chain(finding.second_crash));
+    let has_restarted = !crashes.is_empty() || finding.stop.is_some();
+    has_restarted
+        && finding.changed_by_set_up.is_none()
+        && !crashes.iter().any(|crash| crash.is_power_failure())
 }
 
 /// A start that fails although nothing was lost has met a state between two file operations.

@@ -6,7 +6,7 @@ use judge::failure::{Failure, MAX_LOG_LINES};
 
 use super::plain;
 use crate::campaign::markdown::{block, with_code};
-use crate::published::note_on;
+use crate::instruction::Instruction;
 use crate::text::{SENTENCE_CHARACTERS, clip, joined, plural, prefixed, printable};
 
 /// The name of the file in the run directory.
@@ -20,9 +20,9 @@ const HEADING_CHARACTERS: usize = 300;
 /// Events of one node that are at most so far apart are shown together, such as a forbidden line and the exit after it.
 const SAME_MOMENT: Nanos = Nanos::from_millis(500);
 
-/// The text of a record, without a heading, with at most so many lines of the server.
-pub(crate) fn body(failure: &Failure, max_lines: usize) -> String {
-    [evidence(failure, max_lines), Vec::from_iter(about_removed([failure])), context(failure)]
+/// The text of a record, without a heading, with at most so many lines of the server. `run` is the directory of its run, from the folder of `page`.
+pub(crate) fn body(failure: &Failure, max_lines: usize, run: &str, page: &str) -> String {
+    [evidence(failure, max_lines), Vec::from_iter(about_removed([failure])), context(failure, run, page)]
         .concat()
         .join("\n\n")
         + "\n"
@@ -45,7 +45,7 @@ pub(crate) fn file(failures: &[Failure]) -> String {
 
         if position == 0 {
             parts.extend(about_removed(in_full));
-            parts.extend(context(failure));
+            parts.extend(context(failure, ".", "the run"));
         }
     }
 
@@ -139,7 +139,7 @@ fn evidence(failure: &Failure, max_lines: usize) -> Vec<String> {
 }
 
 /// Paragraphs that say what was tested, and how to go on.
-fn context(failure: &Failure) -> Vec<String> {
+fn context(failure: &Failure, run: &str, page: &str) -> Vec<String> {
     let promise = failure.promise.as_ref().map(|promise| {
         format!("\"{}\"{}", promise.text.trim(), prefixed(" Source: ", promise.source.trim()))
     });
@@ -149,14 +149,18 @@ fn context(failure: &Failure) -> Vec<String> {
     ];
 
     let commands = &failure.commands;
-    for (title, command) in [
-        ("To repeat the test", Some(&commands.repeat)),
-        ("To see more, in the directory of the run", commands.logs.as_ref()),
-        ("To start the server on this data, in the directory of the run", commands.start.as_ref()),
+    let needs = commands.needs.as_ref();
+    let repeat = Some(&commands.repeat).filter(|command| !command.is_empty());
+    for (title, instruction) in [
+        ("To repeat the test", repeat.map(|command| Instruction::repeat(command, needs, run, page))),
+        ("To see more", commands.logs.as_ref().map(|command| Instruction::beside(command, "the run"))),
+        (
+            "To start the server on this data",
+            commands.start.as_ref().map(|command| Instruction::start(command, needs, "the run")),
+        ),
     ] {
-        if let Some(command) = command.filter(|command| !command.is_empty()) {
-            parts.extend([format!("**{title}:**"), block(&printable(command))]);
-            parts.extend(note_on(command));
+        if let Some(Instruction { command, advice }) = instruction {
+            parts.extend([labelled(title, &advice), block(&printable(&command))]);
         }
     }
 

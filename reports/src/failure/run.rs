@@ -164,7 +164,11 @@ pub(super) fn in_run(failure: Failure, run: &Run) -> Failure {
     Failure {
         system: conclusion::system(run),
         promise: run.origin.promise.clone(),
-        commands: Commands { repeat: run.verdict.repro.clone(), ..failure.commands },
+        commands: Commands {
+            repeat: run.verdict.repro.clone(),
+            needs: run.origin.needs.clone(),
+            ..failure.commands
+        },
         ..failure
     }
 }

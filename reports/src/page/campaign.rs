@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use askama::Template;
-use campaign::{Cell, Gone, Known, Night, Row, Status, Summary, Tried, group_by};
+use campaign::{Cell, Gone, Known, Night, Purpose, Row, Status, Summary, Tried, group_by};
 use internal::lists::{Order, distinct};
 use judge::crash_test::SweepFigures;
 use judge::run_health::NOT_STARTED;
@@ -19,6 +19,7 @@ use crate::campaign::known_entry::KnownEntry;
 use crate::campaign::{Headline, answer, bisect, last_pass, limits, tested};
 use crate::conclusion::Conclusion;
 use crate::glossary;
+use crate::instruction::{FOLDER, Instruction, in_checkout};
 use crate::svg::escape;
 use crate::text::{self, clip, joined, plural, prefixed, printable, span, versioned, wall};
 
@@ -80,8 +81,6 @@ struct CampaignPage<'a> {
     summary: &'a Summary,
     /// The Markdown text of each new bug, after its id.
     issues: &'a [(String, String)],
-    /// The path of the campaign's directory.
-    place: &'a str,
     /// The lists before the table of all results, and those after it.
     first: Vec<&'a List<'a>>,
     others: Vec<&'a List<'a>>,
@@ -100,11 +99,7 @@ struct List<'a> {
     hidden: usize,
 }
 
-pub(crate) fn render(
-    summary: &Summary,
-    issues: &[(String, String)],
-    place: &str,
-) -> Result<String, askama::Error> {
+pub(crate) fn render(summary: &Summary, issues: &[(String, String)]) -> Result<String, askama::Error> {
     let findings = entries(summary);
     let (mut lists, mut anchors, mut names) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
     for (id, title, note) in LISTS {
@@ -116,6 +111,8 @@ pub(crate) fn render(
             }
             names.extend(entry.tag().and_then(|tag| glossary::meaning(&tag).map(|meaning| (tag, meaning))));
         }
+        // With a baseline only the repeats say whether a bug is new.
+        let title = if id == "failures" && summary.comparison.is_some() { "Failures" } else { title };
         if !entries.is_empty() {
             lists.push(List { id, title, note, entries, hidden: found.count() });
         }
@@ -123,17 +120,18 @@ pub(crate) fn render(
     let (first, others): (Vec<_>, Vec<_>) = lists.iter().partition(|list| FIRST.contains(&list.id));
     let failure = findings.iter().find(|finding| finding.topic == Topic::Runs(Status::Failed));
     let failure = failure.or_else(|| findings.iter().find(|finding| finding.is_doubt()));
-    let repro = failure.map_or_else(|| again(summary), |failure| finding::repro(failure.rows[0]));
-    let page = head(summary, repro);
-    Ok(printable(&CampaignPage { page, summary, issues, place, first, others, anchors, names }.render()?))
+    let repeat = failure.map_or_else(|| again(summary), |failure| finding::repeat(failure.rows[0]));
+    let page = head(summary, repeat);
+    Ok(printable(&CampaignPage { page, summary, issues, first, others, anchors, names }.render()?))
 }
 
-/// The command that repeats the campaign, in its directory. An open-ended plan needs a budget.
-fn again(summary: &Summary) -> String {
+/// The command that repeats the campaign. An open-ended plan needs a budget.
+fn again(summary: &Summary) -> Instruction {
     let minutes = summary.results().map(|(_, result)| result.seconds / 60.0).sum::<f64>().ceil();
     let budget =
         if summary.plan.is_open_ended() { format!(" --budget {minutes}m --jobs 1") } else { String::new() };
-    format!("shakedown campaign run plan.jsonl --out again{budget}")
+    let advice = format!("{} `plan.jsonl` is beside this page.", in_checkout("the tested commit"));
+    Instruction::new(&format!("shakedown campaign run {FOLDER}/plan.jsonl --out again{budget}"), &advice)
 }
 
 impl List<'_> {
@@ -193,13 +191,13 @@ impl Finding<'_> {
     }
 
     /// The commands for `git bisect`, if it is a bug that is not gone.
-    fn bisect(&self, summary: &Summary, place: &str) -> Option<String> {
+    fn bisect(&self, summary: &Summary) -> Option<Instruction> {
         let is_open = matches!(
             self.topic,
             Topic::Runs(_) | Topic::Gone(Gone::NotRetested | Gone::NotSeen | Gone::Flaky)
         );
         let bug = self.bug.filter(|bug| is_open && bug.run.is_some())?;
-        Some(bisect::commands(summary, bug, place))
+        Some(bisect::commands(summary, bug))
     }
 
     /// The identifier of its anomaly in the report of a run.
@@ -217,13 +215,13 @@ impl Finding<'_> {
     }
 
     /// The command that repeats its first run.
-    fn repro(&self) -> Option<String> {
+    fn repeat(&self) -> Option<Instruction> {
         let is_useful = !matches!(self.topic, Topic::Runs(Status::NotRun) | Topic::Ambiguous);
-        self.rows.first().filter(|_| is_useful).map(|row| finding::repro(row))
+        self.rows.first().filter(|_| is_useful).map(|row| finding::repeat(row))
     }
 }
 
-fn head(summary: &Summary, repro: String) -> Page<'static> {
+fn head(summary: &Summary, repeat: Instruction) -> Page<'static> {
     let outcome = match summary.outcome {
         Status::Failed => "violation",
         Status::Infrastructure | Status::NotRun => "infrastructure",
@@ -252,7 +250,7 @@ fn head(summary: &Summary, repro: String) -> Page<'static> {
         title: format!("{outcome}: {}, {}", plan.campaign, plan.date),
         conclusion: Conclusion { headline, text, rows, ..Conclusion::default() },
         facts,
-        commands: vec![("Repeat", repro)],
+        commands: vec![("Repeat", repeat)],
         ..Page::default()
     }
 }
@@ -279,6 +277,17 @@ fn untested(group: &[Tried]) -> BTreeMap<&str, Vec<&str>> {
     names
 }
 
+/// Why a release check has made a run, and of which build.
+fn purpose(summary: &Summary, row: &Row) -> String {
+    let purpose = match row.planned.purpose {
+        Some(Purpose::Upgrade) => return "upgrade".to_owned(),
+        Some(Purpose::Speed) => "speed",
+        None if summary.plan.retested_by(row.planned.run).is_some() => "repeat",
+        None => "search",
+    };
+    format!("{purpose}, {}", if row.planned.on_baseline { "baseline" } else { "new build" })
+}
+
 /// The crash sweeps that have a result, the notable ones first.
 fn sweeps(summary: &Summary) -> Vec<(&Row, SweepFigures)> {
     let mut all =
@@ -302,7 +311,7 @@ fn environment(summary: &Summary) -> Vec<Fact> {
     builds.sort();
     for runs in builds.chunk_by(PartialEq::eq).take(MAX_ENTRIES) {
         let (target, version, digest) = runs[0];
-        let build = format!("SHA-256 {digest:.DIGITS$}, {}", plural(runs.len(), "run"));
+        let build = format!("build {digest:.DIGITS$}, {}", plural(runs.len(), "run"));
         facts.push(Fact::new(&clip(&versioned(target, version), 80), build));
     }
     // A run that left no directory has no time.

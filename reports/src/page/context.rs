@@ -9,14 +9,18 @@ use history::{Nanos, RunInfo, RunPaths};
 use judge::campaign_link::CampaignLink;
 use judge::crash_test::Sweep;
 
+use super::tables;
 use crate::commands;
+use crate::faults::active;
 use crate::latency::millis;
 use crate::latency::outages::Outage;
 use crate::load::{Run, meets};
 use crate::logs::names;
 use crate::metrics::Metrics;
 use crate::summary::nemesis_words;
-use crate::text::{by_outcome, bytes, clip, commit, grouped, plural, span, span_ms, versioned, wall};
+use crate::text::{
+    by_outcome, bytes, clip, commit, grouped, plural, prefixed, span, span_ms, versioned, wall,
+};
 
 const MAX_FILES: usize = 300;
 /// A share of failed operations that needs an explanation: more than one in so many.
@@ -124,11 +128,17 @@ pub(super) fn environment(run: &Run) -> Vec<Fact> {
         Fact::new("Run", &info.run_id),
         Fact::new("Plan", &info.plan_id),
         Fact::new("Target binary", &info.target_binary),
-        Fact::new("Target SHA-256", run.origin.build_digest.as_ref().unwrap_or(&info.target_digest)),
+        Fact::new("Target SHA-256", &info.target_digest),
         Fact::new("Suite", &info.suite_version),
         Fact::new("Suite SHA-256", &info.suite_digest),
         Fact::new("Planned duration of the load", span_ms(info.time_limit_ms)),
     ];
+    facts.extend(
+        run.origin
+            .build_digest
+            .iter()
+            .map(|digest| Fact::new("Digest of the build, with its scripts and version", digest)),
+    );
     if let Some(upgrade) = &info.upgrade {
         facts.push(Fact::new("Upgraded to", &upgrade.binary));
         facts.push(Fact::new("Upgrade SHA-256", &upgrade.digest));
@@ -192,15 +202,32 @@ fn of_requests(metrics: &Metrics, run: &Run) -> Vec<Fact> {
     let mut facts = Vec::from_iter(metrics.response_time.words().map(|words| Fact::new("Latency", words)));
     if let Some(Outage { window: (from, to), access }) = metrics.availability.longest {
         let mut words = format!("no {} served for {}, from {from} to {to}", access.name(), span(to - from));
+        words += &prefixed(", during ", &faults_between(run, from, to));
         if let Some(wait) = run.caveats.iter().find_map(|caveat| caveat.retransmission_wait(from, to)) {
             words += &format!("; for {} of that after a heal, TCP waited to retransmit", span(wait));
         }
-        facts.push(Fact::new("Longest outage", words));
+        let name = if run.own_pauses().is_empty() {
+            ""
+        } else {
+            ", without times in which clients rested or were held"
+        };
+        facts.push(Fact::new(&format!("Longest outage{name}"), words));
     }
+    facts.extend(
+        tables::costliest(metrics)
+            .map(|words| Fact::new("Costliest fault, from its injection to the recovery", words)),
+    );
     facts.extend(silence(metrics, run).map(|words| Fact::new("Outage although a majority was up", words)));
     facts.push(Fact::new("Acknowledged operations per second", format!("{:.1}", metrics.ok_per_s)));
     facts.extend(metrics.load_rate.warning().map(|warning| Fact::new("Load", warning)));
     facts
+}
+
+/// The first faults that were active in a period.
+fn faults_between(run: &Run, from: Nanos, to: Nanos) -> String {
+    const MAX_NAMED: usize = 3;
+    let faults = active(&run.faults, from, to);
+    Vec::from_iter(faults.iter().take(MAX_NAMED).map(|(fault, _)| clip(&fault.in_words(), 60))).join(" and ")
 }
 
 /// A silence is shown if it lasts longer than this number of election timeouts.

@@ -99,12 +99,14 @@ pub(crate) fn render(
     page.failure = run.deciding_failure();
     page.facts = context::system(run);
     page.problems = &run.problems;
-    page.commands.push(("Repeat", verdict.repro.clone()));
+    page.commands.push(("Repeat", run.repeat(super::THIS_PAGE)));
 
     let violations = groups.first_mut().filter(|group| group.section == Section::of(Standing::Violation));
     let first = violations.and_then(|group| group.findings.first_mut()).map(|(entry, view)| {
         page.take_proof(view);
-        page.commands.extend(entry.command(&entry.finding.directory).map(|command| ("Server", command)));
+        page.commands.extend(
+            entry.start(run, &entry.finding.directory, super::THIS_PAGE).map(|start| ("Server", start)),
+        );
         *entry
     });
 

@@ -114,6 +114,14 @@ pub(super) fn costs(metrics: &Metrics) -> Vec<&KindRow> {
     metrics.fault_kinds.iter().filter(|row| row.count > row.overlapping && row.kind != IDLE).collect()
 }
 
+/// The row of [`costs`] with the longest time to recover, unless none had an outage.
+pub(super) fn costliest(metrics: &Metrics) -> Option<String> {
+    let longest = |row: &&KindRow| row.time_to_serve.max_ms.unwrap_or(f64::INFINITY);
+    let rows = costs(metrics).into_iter().filter(|row| longest(row) > 0.0);
+    let row = rows.max_by(|one, other| longest(one).total_cmp(&longest(other)))?;
+    Some(format!("{}: {}", kind_name(row, metrics), time_to_recover(row.time_to_serve.max_ms)))
+}
+
 /// The median response time, and its 99th percentile with waiting.
 pub(super) fn during(KindRow { during, .. }: &KindRow) -> [String; 2] {
     [during.with_timeouts.map(|all| all.p50_ms), during.with_waiting.map(|all| all.p99_ms)].map(duration)

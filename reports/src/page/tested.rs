@@ -8,7 +8,7 @@ use judge::requirement::Requirement;
 use crate::load::Run;
 use crate::metrics::Metrics;
 use crate::text::{by_outcome, prefixed, shortened};
-use crate::{commands, conclusion, untested};
+use crate::{commands, conclusion, situations, untested};
 
 /// The maximum length of an item, in characters. The section on coverage has the rest.
 const ITEM_CHARACTERS: usize = 300;
@@ -28,7 +28,7 @@ impl Tested {
                 false => format!("Workload {}: {}", run.info.workload, by_outcome(metrics.operations)),
             },
             prefixed("Faults: ", &conclusion::by_kind(run)),
-            prefixed("Generated scenarios: ", &reached),
+            prefixed(&format!("{}: ", situations::words(&metrics.situations).unwrap_or_default()), &reached),
             prefixed("Reached: ", &run.assertions.reached().unwrap_or_default()),
         ];
 

@@ -13,7 +13,7 @@ use plotters::coord::types::RangedCoordf64;
 use plotters::prelude::*;
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 
-use super::{Bars, Drawing, Drawn, Frame, LEFT, RIGHT, WIDTH, guarded, is_shaded, seconds_label};
+use super::{Bars, Drawing, Drawn, Frame, LEFT, RIGHT, WIDTH, guarded, is_shaded};
 use crate::faults::active;
 use crate::latency::Series;
 use crate::load::Run;
@@ -245,7 +245,7 @@ pub(super) fn axes<'a, Y: Ranged<ValueType = f64> + ValueFormatter<f64>>(
         .axis_style(GRID.stroke_width(2))
         .x_labels(12)
         .y_labels(5)
-        .x_label_formatter(&|s| seconds_label(*s))
+        .x_label_formatter(&|s| frame.label(*s))
         .y_label_formatter(y_label)
         .label_style(font(11.0).color(&TEXT))
         .draw()?;

@@ -14,22 +14,25 @@ use crate::faults::{Fault, Role};
 use crate::load::Run;
 use crate::metrics::Metrics;
 use crate::op::decisive;
-use crate::plots::{Bars, Drawing, Frame, LEFT, MIN_BAR, RIGHT, WIDTH, guarded, is_shaded, seconds_label};
+use crate::plots::{Bars, Drawing, Frame, LEFT, MIN_BAR, RIGHT, WIDTH, guarded, is_shaded};
 use crate::proof::MAX_ANOMALIES;
 use crate::roles::LeaderTrack;
 use crate::svg::{Anchor, Svg, text_width, through};
 use crate::text::{clip, grouped, plural, shortened, span};
 
 const ROW: f64 = 19.0;
+const BASELINE: f64 = 13.5;
 const TOP: f64 = 24.0;
 const BOTTOM: f64 = 24.0;
 /// How many incidents and phases are drawn.
 const MAX_MARKS: usize = 1000;
-/// In how many lines anomalies are drawn, and how many rows of lost writes there are.
+/// In how many lines anomalies, and the faults of a kind, are drawn, and how many rows of lost writes there are.
 const MAX_LINES: usize = 6;
 const MAX_AFFECTED: usize = 3;
 /// The maximum length of the name of a row.
 const NAME_CHARACTERS: usize = 18;
+/// The room on each side of a label.
+const MARGIN: f64 = 4.0;
 /// Half of the width of a cross.
 const CROSS: f64 = 5.0;
 /// The class of the one bar that is drawn even where another one is.
@@ -41,7 +44,8 @@ pub(super) fn draw(frame: &Frame, run: &Run, metrics: &Metrics) -> Drawing {
         caption += " ★ marks a fault that hit the leader.";
     }
     guarded("timeline", "Timeline of the run", caption, &|title, caption| {
-        let mut rows = Rows { frame, run, svg: Svg::default(), y: TOP - ROW, bars: Bars::default() };
+        let mut rows =
+            Rows { frame, run, svg: Svg::default(), y: TOP - ROW, bars: Bars::default(), labels: Vec::new() };
         rows.anomalies();
         let affected =
             run.verdict.anomalies.iter().filter_map(|found| Some((found, found.affected.as_ref()?)));
@@ -77,20 +81,41 @@ struct Rows<'a> {
     /// The upper edge of the last row, and its bars.
     y: f64,
     bars: Bars,
+    /// Where that row has text.
+    labels: Vec<(f64, f64)>,
 }
 
 impl Rows<'_> {
     /// Begins a row if it is needed.
     fn begin(&mut self, name: &str, is_needed: bool) {
         if is_needed {
-            (self.y, self.bars) = (self.y + ROW, Bars::default());
+            self.y += ROW;
+            self.bars = Bars::default();
+            self.labels.clear();
             self.svg.line(LEFT, self.y + ROW, WIDTH - RIGHT, self.y + ROW, "grid");
-            self.text(LEFT - 8.0, Anchor::End, "label", &shortened(name, NAME_CHARACTERS));
+            self.svg.text(
+                LEFT - 8.0,
+                self.y + BASELINE,
+                Anchor::End,
+                "label",
+                &shortened(name, NAME_CHARACTERS),
+            );
         }
     }
 
+    /// Draws a label unless another one is there. The tooltip of its mark says the same.
     fn text(&mut self, x: f64, anchor: Anchor, class: &str, text: &str) {
-        self.svg.text(x, self.y + 13.5, anchor, class, text);
+        let width = text_width(text);
+        let from = match anchor {
+            Anchor::Start => x,
+            Anchor::Middle => x - width / 2.0,
+            Anchor::End => x - width,
+        };
+
+        if self.labels.iter().all(|(left, right)| from + width <= *left || *right <= from) {
+            self.labels.push((from, from + width));
+            self.svg.text(x, self.y + BASELINE, anchor, class, text);
+        }
     }
 
     /// Draws a bar with a tooltip, and the first of the labels that fits inside.
@@ -160,16 +185,33 @@ impl Rows<'_> {
         self.svg.close();
     }
 
+    /// Faults that are active at once get a line each. So do scenarios whose names would meet, because nothing else tells them apart.
     fn faults(&mut self, name: &str) {
-        self.begin(name, true);
         let own = self.run.faults.iter().filter(|fault| row_of(fault) == name);
-        let own = Vec::from_iter(own.filter_map(|fault| Some((fault, fault.window?))));
+        let mut own = Vec::from_iter(own.filter_map(|fault| Some((fault, fault.window?))));
+        own.order_by_key(|(_, window)| window.0);
 
+        let mut free_from = [f64::MIN; MAX_LINES];
+        let mut lines = [const { Vec::new() }; MAX_LINES];
+        for (fault, window) in own {
+            let (left, right) = self.frame.extent(window);
+            let label = label_of(fault);
+            let is_beside = fault.is_scenario() && is_shaded(self.run) && !fits(&label, right - left);
+
+            let line = free_from.iter().position(|free| *free <= left).unwrap_or(MAX_LINES - 1);
+            free_from[line] = right + if is_beside { text_width(&label) + 2.0 * MARGIN + 1.0 } else { 0.0 };
+            lines[line].push((fault, window));
+        }
+
+        for (line, faults) in lines.iter().enumerate() {
+            self.begin(if line == 0 { name } else { "" }, !faults.is_empty());
+            self.line_of_faults(faults);
+        }
+    }
+
+    fn line_of_faults(&mut self, own: &[(&Fault, (Nanos, Nanos))]) {
         for (index, &(fault, (from, to))) in own.iter().enumerate() {
-            let label = match fault.is_scenario() {
-                true => shortened(fault_name(&fault.kind), 40),
-                false => fault.starred(&shortened(&fault.extent(), 24)),
-            };
+            let label = label_of(fault);
             let tooltip = || format!("{}, {from} to {to}", clip(&fault.label(), 120));
             self.bar((from, to), &format!("fault fault-{}", fault.style), &[&label], &tooltip);
 
@@ -270,14 +312,17 @@ impl Rows<'_> {
     }
 }
 
-/// From the first operation of a proof to the contradiction, or the moment of a failed assertion.
+/// From the first operation of a proof to the contradiction, or else the time that the record of the failure has.
 fn period(run: &Run, anomaly: &Anomaly) -> Option<(Nanos, Nanos)> {
     if let Some(failure) = run.assertions.failure(anomaly) {
         return Some((failure.time, failure.time));
     }
 
     let operations = run.operations(anomaly);
-    let decisive = decisive(anomaly, &operations)?;
+    let Some(decisive) = decisive(anomaly, &operations) else {
+        let period = run.failures.iter().find(|failure| failure.id == anomaly.id)?.period?;
+        return Some((period.began, period.seen));
+    };
     let first = operations.iter().map(|operation| operation.call).fold(decisive.call, Nanos::min);
     Some((first, decisive.ret.unwrap_or(decisive.call)))
 }
@@ -287,8 +332,15 @@ fn row_of(fault: &Fault) -> &str {
     if is_case(&fault.kind) { "scenarios" } else { fault_name(fault.kind.trim_start_matches("operation:")) }
 }
 
+fn label_of(fault: &Fault) -> String {
+    match fault.is_scenario() {
+        true => shortened(fault_name(&fault.kind), 40),
+        false => fault.starred(&shortened(&fault.extent(), 24)),
+    }
+}
+
 fn fits(label: &str, bar_width: f64) -> bool {
-    text_width(label) + 8.0 < bar_width
+    text_width(label) + 2.0 * MARGIN < bar_width
 }
 
 /// Draws a vertical line at the start of each phase of the run. If there is not enough room for all names, the important phases
@@ -298,6 +350,9 @@ fn phases(svg: &mut Svg, frame: &Frame, run: &Run, height: f64) {
     let phase = |event: &RunEvent| match event {
         RunEvent::Phase { time, name } if time.as_secs_f64() >= frame.start_s => {
             let rank = important.iter().take_while(|phase| !phase.begins_with(event)).count();
+
+            // A fault has the name of that phase.
+            let name = if RunPhase::Pause.begins_with(event) { "no load" } else { name };
             Some((rank, frame.x(time.as_secs_f64()), shortened(name, 16)))
         }
         _ => None,
@@ -328,6 +383,6 @@ fn ticks(svg: &mut Svg, frame: &Frame, height: f64) {
     for time in times.take_while(|time| *time <= frame.end_s) {
         let x = frame.x(time);
         svg.line(x, height - BOTTOM, x, height - BOTTOM + 4.0, "tick");
-        svg.text(x, height - 6.0, Anchor::Middle, "tick-label", &seconds_label(time));
+        svg.text(x, height - 6.0, Anchor::Middle, "tick-label", &frame.label(time));
     }
 }

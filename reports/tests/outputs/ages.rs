@@ -292,8 +292,9 @@ fn page_and_text_of_a_bug_have_the_line_for_git() {
     let (id, text) = &files.bugs[0];
     assert!(files.html.contains("Find the commit") && files.html.contains(id));
 
-    let command = text.lines().find(|line| line.starts_with("git bisect run ")).unwrap();
+    let command = text.lines().find(|line| line.contains("git bisect run ")).unwrap();
     let script = shlex::split(command).unwrap().pop().unwrap();
     let words = shlex::split(&script).unwrap();
-    assert_eq!(words[words.len() - 3..], ["retest", "it's a/$night", id]);
+    assert_eq!(words[words.len() - 3..], ["retest", "PATH/TO/summary.json", id]);
+    assert!(!text.contains("$night") && !files.html.contains("$night"));
 }

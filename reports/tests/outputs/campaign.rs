@@ -113,7 +113,11 @@ fn texts_stay_within_the_limits_of_github() {
     let summary = summarize(&header, &planned, results);
     let markdown = render(&summary, "").unwrap().markdown;
     assert!((10_000..65_536).contains(&markdown.len()), "{}", markdown.len());
-    expect!["- … and 1324 more, see index.html"].assert_eq(&lines_with(&markdown, &["see index.html"]));
+    expect![[r#"
+        - … and 1332 more, see index.html
+        - … and 1470 more, see index.html
+        - … and 21 more, see index.html"#]]
+    .assert_eq(&lines_with(&markdown, &["see index.html"]));
     let commands = annotations(&summary);
     let of = |level: &str| commands.lines().filter(|line| line.starts_with(level)).count();
     assert_eq!((of("::error "), of("::notice ")), (10, 1));

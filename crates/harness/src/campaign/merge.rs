@@ -140,7 +140,7 @@ struct StoredSummary<'a> {
     summary: &'a Summary,
 }
 
-/// Writes the report to a directory, with the plan and the reports of all runs that did not pass.
+/// Writes the report to a directory, with the plan and the reports that it links to.
 pub fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::Result<()> {
     directory::claim(out)?;
     let has_other_plan =
@@ -157,8 +157,8 @@ pub fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::
     };
     let is_published = !directories.iter().any(is_inside);
 
-    let runs =
-        summary.results().filter_map(|(_, result)| result.directory.as_ref()).map(|name| out.join(name));
+    let rows = summary.runs.iter().chain(summary.published_runs());
+    let runs = rows.filter_map(|row| Some(out.join(row.result.as_ref()?.directory.as_ref()?)));
     if let Some(run) = runs.filter(|_| is_published).find(|run| run.exists() && !withheld::is_published(run))
     {
         let advice = "choose another directory with --out";
@@ -220,7 +220,7 @@ fn copy_records(
 /// Returns a sentence for each run whose copy lacks something because of a secret.
 fn copy_runs(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::Result<Vec<String>> {
     let mut lacks = Vec::new();
-    for result in summary.runs.iter().filter(|row| row.is_notable()).flat_map(|row| &row.result) {
+    for result in summary.published_runs().into_iter().flat_map(|row| &row.result) {
         let Some(name) = &result.directory else { continue };
         let to = out.join(name);
 

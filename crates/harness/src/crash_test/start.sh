@@ -8,11 +8,25 @@
 set -eu
 finding=$(cd "$(dirname "$0")" && pwd)
 
+absolute() {
+  case $1 in /*) echo "$1" ;; *) echo "$PWD/$1" ;; esac
+}
+
+# Prints the path of a program. If it is not at its recorded place, PATH may have one of that name. $2 is what the user has named.
+program() {
+  if [ -e "$1" ]; then absolute "$1"; return; fi
+  found=$(command -v "${2:-${1##*/}}") || { echo "cannot find $1; name your build of the server with SERVER=FILE" >&2; exit 2; }
+  [ -n "${2:-}" ] || echo "using $found in place of $1" >&2
+  echo "$found"
+}
+
 # The original folder may have more files than its copy, and is used while those are unchanged.
 choose_system() {
   changed=$(cd "$finding/$2" && find . -type f ! -name '*.pyc' ! -exec cmp -s {} "$1/{}" ';' -print)
   if [ -z "$changed" ]; then system=${SYSTEM:-$1}; else system=${SYSTEM:-$finding/$2}; fi
+  system=$(absolute "$system")
 }
+[ -z "${IMAGE:-}" ] || IMAGE=$(absolute "$IMAGE")
 
 # A node from an image runs in a copy of its files. Nodes that listen on all addresses can only run one at a time.
 copy_image() {

@@ -85,14 +85,8 @@ impl Job<'_> {
         let text = |path: &Path| path.display().to_string();
         let server = program.map_or(&*self.shared.binaries.tested, |program| Path::new(&program.path));
 
-        let mut variables = vec![format!("server=${{SERVER:-{}}}", quoted_path(server))];
-        let mut parts = vec![(text(server), r#""$server""#.to_owned())];
-
-        // The name of an image is no path.
-        if program.is_none() && self.plan.main_node().container().is_some() {
-            variables.clear();
-            parts.clear();
-        }
+        let mut variables = Vec::new();
+        let mut parts = Vec::new();
         for directory in starts.values().map(|start| &start.run_directory).chain([&self.paths.dir]) {
             parts.push((text(directory), r#""$work""#.to_owned()));
         }
@@ -115,6 +109,14 @@ impl Job<'_> {
                 quoted_path(&files.copies("".as_ref()))
             ));
             parts.push((text(files.here()), r#""$system""#.to_owned()));
+        }
+
+        // The name of an image is no path.
+        if program.is_some() || self.plan.main_node().container().is_none() {
+            let recorded = Words::new(parts.clone(), &[])?.of(&text(server));
+            variables.push(format!("server={recorded}"));
+            variables.push(r#"server=$(program "${SERVER:-$server}" "${SERVER:-}")"#.to_owned());
+            parts.push((text(server), r#""$server""#.to_owned()));
         }
 
         let mut switched: Vec<IpAddr> = starts.values().map(|start| start.address.ip()).collect();
@@ -178,7 +180,7 @@ impl Job<'_> {
         {
             let folder = if files::is_started_from(path) { "$work" } else { "$finding" };
             let file = format!("\"{folder}\"/{}", quoted_path(path));
-            directories.push(format!("[ -x {file} ] || chmod +x {file}"));
+            directories.push(format!("[ ! -f {file} ] || [ -x {file} ] || chmod +x {file}"));
         }
         Ok([directories, rewritten].concat())
     }
@@ -227,7 +229,13 @@ impl Job<'_> {
 
         let variables = start.environment.iter().map(|(name, value)| words.of(&format!("{name}={value}")));
         let variables = variables.collect::<Vec<_>>().join(" ");
-        let command = arguments.iter().map(|argument| words.of(argument)).collect::<Vec<_>>().join(" ");
+        let mut command = Vec::from_iter(arguments.iter().map(|argument| words.of(argument)));
+
+        // An interpreter, or the program of another role, can be elsewhere on the reader's machine.
+        if arguments[0].starts_with('/') && !words.parts.is_match(&arguments[0]) {
+            command[0] = format!(r#""$(program {})""#, command[0]);
+        }
+        let command = command.join(" ");
         let account = if start.options.refuses_root { "$ordinary_user " } else { "" };
         let directory = match &start.directory {
             Some(directory) => words.of(&directory.to_string_lossy()),

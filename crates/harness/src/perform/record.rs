@@ -62,6 +62,7 @@ pub(super) async fn begin(
     }
     record.origin.report = Some(about::place(&final_dir.join("report.html")));
 
+    record.origin.needs = Some(super::needs::of(plan, binaries, &suite, &record));
     record.origin.short_repro = is_repeated_by_run(plan).then(|| short_repro(plan));
 
     let upgrade = |named: &Path| UpgradeInfo {

@@ -66,6 +66,22 @@ pub(crate) fn files(target: &dyn Target, reach: Reach) -> BTreeSet<PathBuf> {
     kept.chain(files_of_commands(target, reach).unwrap_or_default()).collect()
 }
 
+/// The files that a description names, and those in its folder that its scripts load, also the client's. `None` if a command does not say.
+pub(crate) fn own_files(target: &dyn Target) -> Option<BTreeSet<PathBuf>> {
+    let Some(root) = target.configuration().folder() else { return Some(BTreeSet::new()) };
+    let kept =
+        kept_files(target, Reach::Loaded).into_iter().filter_map(|name| root.join(name).canonicalize().ok());
+    let kept = Vec::from_iter(kept);
+
+    let found = files_of_commands(target, Reach::Loaded)?;
+    let mut named =
+        NamedFiles { root, reach: Reach::Loaded, found, data: BTreeSet::new(), knows_place: false };
+    kept.iter().skip(1).for_each(|file| named.add(file));
+
+    let folder = root.canonicalize().ok()?;
+    Some(named.found.into_iter().filter(|file| file.starts_with(&folder)).chain(kept).collect())
+}
+
 fn kept_files(target: &dyn Target, reach: Reach) -> Vec<PathBuf> {
     let configuration = target.configuration();
     let folder = configuration.folder().unwrap_or(Path::new(""));

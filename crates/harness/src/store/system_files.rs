@@ -85,8 +85,21 @@ impl SystemFiles {
 
     /// Whether the copy at this path of a run may be published. A file that git does not track may be one of secrets, such as `.env`.
     pub(crate) fn is_public(&self, path: &Path) -> bool {
-        let Some(original) = self.original(path) else { return false };
+        self.original(path).is_some_and(|original| self.may_be_published(&original))
+    }
+
+    fn may_be_published(&self, original: &Path) -> bool {
         original == self.target_file || original.canonicalize().is_ok_and(|file| is_tracked(&file))
+    }
+
+    /// The originals of which a run directory has a copy, and no link. If it `is_published`, git has to track them.
+    pub(crate) fn copied(&self, is_published: bool) -> Vec<PathBuf> {
+        let mut originals = self.originals();
+        originals.retain(|file| {
+            file.metadata().is_ok_and(|found| is_small(&found)) && !private_keys::is_reachable(file)
+        });
+        originals.retain(|file| !is_published || self.may_be_published(file));
+        originals
     }
 
     /// The files in their own folder.
@@ -185,6 +198,10 @@ fn is_tracked(file: &Path) -> bool {
     git.output().is_ok_and(|output| output.status.success())
 }
 
+fn is_small(metadata: &fs::Metadata) -> bool {
+    metadata.is_file() && metadata.len() <= COPIED_BYTES
+}
+
 /// `outer` are the folders that are being kept entry by entry, to which a link may lead back.
 fn keep(from: &Path, to: &Path, outer: &mut Vec<PathBuf>) -> std::io::Result<()> {
     let metadata = fs::metadata(from)?;
@@ -195,8 +212,7 @@ fn keep(from: &Path, to: &Path, outer: &mut Vec<PathBuf>) -> std::io::Result<()>
         return Ok(());
     }
     if !private_keys::is_reachable(from) {
-        let is_small = metadata.is_file() && metadata.len() <= COPIED_BYTES;
-        return if is_small { fs::copy(from, to).map(drop) } else { symlink(from, to) };
+        return if is_small(&metadata) { fs::copy(from, to).map(drop) } else { symlink(from, to) };
     }
 
     let folder = from.canonicalize()?;

@@ -1,6 +1,6 @@
 //! The result of a campaign in one line: its bugs, compared with the campaign before, and its runs.
 
-use campaign::{Gone, Status, Summary};
+use campaign::{Gone, Row, Status, Summary};
 use strum::VariantArray;
 
 use super::quotes::{beginning, sentences};
@@ -133,14 +133,24 @@ impl Headline {
     }
 }
 
-/// `18 runs: 6 failed, 12 passed`.
+/// `18 runs: 6 failed, 12 passed`, and then those that only compare with a baseline.
 fn runs(summary: &Summary) -> String {
-    let counts = Status::VARIANTS.iter().copied().map(|status| (summary.count(status), status.name()));
-    let counts = counts.filter(|(count, _)| *count > 0);
-    let counts = Vec::from_iter(counts.map(|(count, name)| format!("{count} {name}")));
-
     // The answer counts only the other runs.
     let has_others = summary.comparison.is_some() && !summary.runs.iter().all(|row| is_new(summary, row));
     let others = if has_others { " (with upgrades and repeats)" } else { "" };
-    plural(summary.runs.len(), "run") + &prefixed(": ", &counts.join(", ")) + others
+
+    let compared =
+        summary.comparison.as_ref().map(|comparison| &comparison.runs).filter(|runs| !runs.is_empty());
+    let compared = compared
+        .map(|runs| format!("; {} more on the baseline or for speed: {}", runs.len(), by_status(runs)));
+    plural(summary.runs.len(), "run")
+        + &prefixed(": ", &by_status(&summary.runs))
+        + others
+        + &compared.unwrap_or_default()
+}
+
+fn by_status(runs: &[Row]) -> String {
+    let counted = |status: &Status| (runs.iter().filter(|row| row.status == *status).count(), status.name());
+    let counts = Status::VARIANTS.iter().map(counted).filter(|(count, _)| *count > 0);
+    Vec::from_iter(counts.map(|(count, name)| format!("{count} {name}"))).join(", ")
 }

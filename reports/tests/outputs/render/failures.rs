@@ -84,7 +84,7 @@ fn each_output_of_a_doubt_has_the_command_that_shows_its_time() {
     });
     run.render();
 
-    for text in [terminal(&run), run.html(), run.read("failure.md")] {
+    for text in [terminal(&run), run.html().replace("</span> <span>", " "), run.read("failure.md")] {
         assert!(text.contains("--around unanswered-read"), "{text}");
     }
 }

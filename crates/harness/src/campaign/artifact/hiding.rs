@@ -20,11 +20,12 @@ const BLOCK_BYTES: u64 = 256 << 10;
 const HEAD_BYTES: u64 = 8 << 10;
 
 /// The entries of `run.json` that only describe the run. `rerun` may read all others.
-const DESCRIPTIVE: [&str; 10] = [
+const DESCRIPTIVE: [&str; 11] = [
     "about",
     "campaign",
     "caveats",
     "environment",
+    "needs",
     "notes",
     "omissions",
     "report",
