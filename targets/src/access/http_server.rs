@@ -27,14 +27,7 @@ use crate::http::{self, CONNECT_TIMEOUT, Call, Incoming, last_cause, timed_out};
 static BUILDER: LazyLock<reqwest::Client> = LazyLock::new(|| http::client(Duration::ZERO));
 
 /// The connection to a node while no request uses it. A request that finds none opens one.
-pub(super) type Idle = Arc<Mutex<Option<Used>>>;
-
-#[derive(Debug)]
-pub(super) struct Used {
-    sender: SendRequest<Body>,
-    /// Whether its last request had a body.
-    had_body: bool,
-}
+pub(super) type Idle = Arc<Mutex<Option<SendRequest<Body>>>>;
 
 /// What tells servers apart: address, `Host`, TLS, and whether the port is that for clients.
 pub(super) type ServerKey = (SocketAddr, Option<String>, bool, bool);
@@ -60,25 +53,31 @@ struct Shared {
 
 /// A connection that is used by a request. It closes unless it is given back.
 pub(crate) struct Busy {
-    used: Used,
+    sender: SendRequest<Body>,
     idle: Idle,
 }
 
 impl Busy {
     /// Call it once the whole response has arrived.
     pub(crate) fn give_back(self) {
-        *self.idle.lock() = Some(self.used);
+        *self.idle.lock() = Some(self.sender);
     }
 }
 
 impl Destination {
     pub(crate) fn http(&self, timeout: Duration) -> HttpServer {
-        HttpServer::new(self.clone(), timeout, self.handshake_limit())
+        HttpServer::new(self.clone(), timeout, self.handshake_limit(), self.idle())
+    }
+
+    /// The same with a connection that no later client gets. After an error, a server that we do not know may not have read the body of
+    /// the request, or may still answer it. The next request would then get a wrong response.
+    pub(crate) fn http_of_one_client(&self, timeout: Duration) -> HttpServer {
+        HttpServer::new(self.clone(), timeout, self.handshake_limit(), Idle::default())
     }
 }
 
 impl HttpServer {
-    fn new(destination: Destination, timeout: Duration, handshake: Duration) -> Self {
+    fn new(destination: Destination, timeout: Duration, handshake: Duration, idle: Idle) -> Self {
         Self(Arc::new(Shared {
             origin: Url::parse("http://node").expect("invariant: it is a URL"),
             base: destination.base_path(),
@@ -86,16 +85,9 @@ impl HttpServer {
             login: destination.safe_login(),
             timeout,
             handshake,
-            idle: destination.idle(),
+            idle,
             destination,
         }))
-    }
-
-    /// For a new client of a server that may refuse a request without reading its body, and then take that for the beginning of the next
-    /// request. The last client has ended with an error, so its connection is closed if its request had a body.
-    pub(crate) fn without_unread_body(self) -> Self {
-        self.0.idle.lock().take_if(|used| used.had_body);
-        self
     }
 
     pub(crate) fn login(&self) -> &Login {
@@ -130,7 +122,6 @@ impl HttpServer {
     pub(crate) async fn send(&self, request: reqwest::Request) -> Result<Incoming, Exchange> {
         let limit = request.timeout().copied().unwrap_or(self.0.timeout);
         let mut deadline = Instant::now() + limit;
-        let had_body = request.body().is_some();
         let mut request =
             self.on_the_wire(request).map_err(|error| Exchange::NotConnected(error.to_string()))?;
 
@@ -138,7 +129,7 @@ impl HttpServer {
             let idle = self.0.idle.lock().take();
             let is_new = idle.is_none();
             let mut sender = match idle {
-                Some(used) => used.sender,
+                Some(sender) => sender,
                 None => self.connect(limit, &mut deadline).await?,
             };
 
@@ -149,7 +140,7 @@ impl HttpServer {
             };
             match timeout_at(deadline, sent).await.map_err(timed_out)? {
                 Ok(response) => {
-                    let busy = Busy { used: Used { sender, had_body }, idle: self.0.idle.clone() };
+                    let busy = Busy { sender, idle: self.0.idle.clone() };
                     return Ok(Incoming::new(Response::map(response, Body::wrap), Some((busy, deadline))));
                 }
                 Err(mut failed) => match failed.take_message().filter(|_| !is_new) {
@@ -246,7 +237,11 @@ impl HttpPool {
 
     fn server(&self, to: Destination) -> HttpServer {
         let mut servers = self.servers.lock();
-        servers.entry(to.key()).or_insert_with(|| HttpServer::new(to, self.timeout, Duration::ZERO)).clone()
+        let idle = to.idle();
+        servers
+            .entry(to.key())
+            .or_insert_with(|| HttpServer::new(to, self.timeout, Duration::ZERO, idle))
+            .clone()
     }
 }
 
@@ -324,7 +319,7 @@ mod tests {
         });
 
         let connector = Connector::default().with(&Connections::default());
-        let request = |method| connector.at(address).http(LIMIT).without_unread_body().request(method, "/");
+        let request = |method| connector.at(address).http_of_one_client(LIMIT).request(method, "/");
         http::exchange(request(Method::PUT).with(|request| request.body("123"))).await.unwrap();
         http::exchange(request(Method::GET)).await.unwrap();
 

@@ -44,7 +44,7 @@ pub(super) struct HttpClient {
 impl HttpClient {
     pub(super) fn new(table: Table, node: &Destination, timeout: Duration) -> Self {
         Self {
-            server: node.http(timeout).without_unread_body(),
+            server: node.http_of_one_client(timeout),
             table,
             answer: None,
             timeout,
