@@ -49,27 +49,43 @@ impl Instruction {
     /// Repeats a run. `recorded` has all its options, and `run` is its directory, from the folder of `page`.
     pub(crate) fn repeat(recorded: &str, needs: Option<&Needs>, run: &str, page: &str) -> Self {
         let tested = tested_commit(needs);
-        let variables = needs.map_or(&[][..], |needs| &needs.variables);
-        let passed = String::from_iter(variables.iter().map(|name| format!("{name}=\"${{{name}:?}}\" ")));
-        let secrets = match variables {
-            [] => String::new(),
-            _ => format!("Set `{}` first; no file has the values of variables.", variables.join("`, `")),
-        };
 
-        let (command, advice) = if needs.is_some_and(|needs| !needs.checkout) || recorded.starts_with(RERUN) {
+        if needs.is_some_and(|needs| !needs.checkout) || recorded.starts_with(RERUN) {
             let server = needs.and_then(|needs| needs.server.as_ref());
             let binary = server.map(|name| format!(" --binary {}", quoted(&format!("{FOLDER}/{name}"))));
             let build = server.map(|name| format!(" It needs a build of `{name}` from {tested}."));
             let command = format!("{RERUN}{}{}", quoted(run), binary.unwrap_or_default());
-            (command, format!("Run it in the folder of {page}.{}", build.unwrap_or_default()))
-        } else {
-            let baseline =
-                if recorded.contains(" --baseline") { " `--baseline` needs the old build too." } else { "" };
-            (recorded.to_owned(), format!("{}{baseline}", in_checkout(&tested)))
-        };
+            let advice = format!("Run it in the folder of {page}.{}", build.unwrap_or_default());
+            return Self::new(&command, &advice).with_variables(needs);
+        }
 
-        let Self { command, advice } = Self::new(&command, &joined(&[&advice, &secrets], " "));
-        Self { command: passed + &command, advice }
+        let is_baseline = needs.is_some_and(|needs| needs.is_baseline);
+        let mut of_old_build = Vec::from_iter(
+            ["--baseline"].into_iter().chain(["--binary", "--image"].into_iter().filter(|_| is_baseline)),
+        );
+        of_old_build.retain(|option| recorded.contains(&format!(" {option}")));
+
+        let mut command = without_folders(recorded);
+        let mut advice = in_checkout(&tested);
+        for option in of_old_build {
+            command = command.replace(&format!("{option} {FOLDER}/"), &format!("{option} {FOLDER}/OLD/"));
+            advice += &format!(" `{option}` names the old build, the baseline.");
+        }
+        Self::new(&command, &advice).with_variables(needs)
+    }
+
+    /// The command then refuses to run without the variables that its run had.
+    pub(crate) fn with_variables(self, needs: Option<&Needs>) -> Self {
+        let Some(Needs { variables, .. }) = needs.filter(|needs| !needs.variables.is_empty()) else {
+            return self;
+        };
+        let passed = String::from_iter(variables.iter().map(|name| format!("{name}=\"${{{name}:?}}\" ")));
+        let advice = format!(
+            "{} Export `{}` first; no file has the values of variables.",
+            self.advice,
+            variables.join("`, `")
+        );
+        Self { command: passed + &self.command, advice }
     }
 
     /// Starts the server on the data of a finding.
@@ -89,7 +105,7 @@ impl Instruction {
         };
 
         let advice = joined(&[&format!("Run it in the folder of {page}."), &build, &system], " ");
-        Self::new(&(named.unwrap_or_default() + command), &advice)
+        Self::new(&(named.unwrap_or_default() + command), &advice).with_variables(needs)
     }
 
     /// The command as HTML. A line breaks between its words, and not at their hyphens.
@@ -187,17 +203,28 @@ mod tests {
     fn repeat_names_the_build_and_the_variables() {
         let needs = Needs {
             checkout: false,
+            is_baseline: false,
             server: Some("kv".into()),
             variables: vec!["TOKEN".into()],
             commit: Some("4f1c22a".into()),
         };
         expect_test::expect![[r#"
             TOKEN="${TOKEN:?}" shakedown rerun 'runs/a b' --binary PATH/TO/kv
-            Run it in the folder of this page. It needs a build of `kv` from commit `4f1c22a`. Set `TOKEN` first; no file has the values of variables. Put your folder in place of `PATH/TO`."#]].assert_eq(&shown("shakedown run /ci/kv.toml", Some(&needs)));
+            Run it in the folder of this page. It needs a build of `kv` from commit `4f1c22a`. Put your folder in place of `PATH/TO`. Export `TOKEN` first; no file has the values of variables."#]].assert_eq(&shown("shakedown run /ci/kv.toml", Some(&needs)));
         expect_test::expect![[r#"
             shakedown rerun 'runs/a b'
             Run it in the folder of this page."#]]
         .assert_eq(&shown("shakedown rerun /ci/store/kv-1", None));
+    }
+
+    #[test]
+    fn run_on_the_baseline_asks_for_the_old_build() {
+        let needs = Needs { checkout: true, is_baseline: true, ..Needs::default() };
+        let text = shown("shakedown run kv.toml --binary /ci/old/kv.toml", Some(&needs));
+        assert!(
+            text.contains("--binary PATH/TO/OLD/kv.toml") && text.contains("`--binary` names the old build"),
+            "{text}"
+        );
     }
 
     #[test]
@@ -206,7 +233,7 @@ mod tests {
                         --node-arg /v1 --at http://db/v1 --image docker://kv";
         expect_test::expect![[r#"
             shakedown run PATH/TO/kv.toml --binary api=PATH/TO/api,db=./db --baseline=PATH/TO/old --faults kill,scenario:PATH/TO/a.scenario --node-arg /v1 --at http://db/v1 --image docker://kv
-            Build a checkout of the tested commit, and run it there, in the folder in which the test ran. `--baseline` needs the old build too. Put your folder in place of `PATH/TO`."#]].assert_eq(&shown(recorded, None));
+            Build a checkout of the tested commit, and run it there, in the folder in which the test ran. `--baseline` names the old build, the baseline. Put your folder in place of `PATH/TO`."#]].assert_eq(&shown(recorded, None));
     }
 
     proptest! {

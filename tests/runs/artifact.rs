@@ -119,7 +119,8 @@ fn finding_of_a_crash_test_starts_and_is_repeated() {
     let (_, repeat) = instruction(&reviewer, &file, "To repeat the test");
     assert_has(&reviewer.bash(1, &typed(&run, &repeat.replace("PATH/TO", fresh))), &["1 of 1 reproduced"]);
 
-    let (_, start) = instruction(&reviewer, &file, "To start the server");
+    let (advice, start) = instruction(&reviewer, &file, "To start the server");
+    assert_has(&advice, &["`TOKEN`"]);
     let line = typed(&run, &format!("exec env {} >../../../../started", start.replace("PATH/TO", fresh)));
     let mut bash = std::process::Command::new("bash");
     let mut script =
@@ -140,7 +141,11 @@ fn release_check_links_every_run_and_its_upgrade_is_repeated_in_a_checkout() {
     );
 
     let compared = &summary.comparison.as_ref().unwrap().runs;
-    assert!(compared.iter().any(|row| row.planned.on_baseline));
+    let of_baseline = compared.iter().find(|row| row.planned.on_baseline).unwrap().report().unwrap();
+    assert_has(
+        &reviewer.read(&format!("report/{of_baseline}")),
+        &["PATH/TO/OLD/kv.toml", "not that of the commit"],
+    );
     for report in summary.runs.iter().chain(compared).filter_map(|row| row.report()) {
         assert_has(&reviewer.read("report/index.html"), &[&format!("href=\"./{report}\"")]);
         assert!(reviewer.join("report").join(&report).is_file(), "{report}");
@@ -151,6 +156,6 @@ fn release_check_links_every_run_and_its_upgrade_is_repeated_in_a_checkout() {
     let (advice, command) = instruction(&reviewer, &file, "To repeat the test");
     assert_has(&advice, &["a checkout of commit `4f1c22a`", "the old build"]);
 
-    let command = command.replace("--baseline PATH/TO", "--baseline ../old").replace("PATH/TO", ".");
+    let command = command.replace("PATH/TO/OLD", "../old").replace("PATH/TO", ".");
     assert_has(&reviewer.bash(1, &typed("fresh", &command)), &["VIOLATION"]);
 }

@@ -129,6 +129,9 @@ pub struct Needs {
     /// Whether it needs files of the project that `rerun` cannot be given.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub checkout: bool,
+    /// Whether the run has tested the baseline of a release check.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_baseline: bool,
     /// The file name of the server, if the directory has no copy of it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server: Option<String>,

@@ -1,11 +1,12 @@
 //! The commands with which git finds the commit that has brought a bug.
 
-use campaign::{Bug, Summary};
+use campaign::{Bug, Row, Summary};
 
+use super::finding::needs;
 use crate::instruction::{FOLDER, Instruction};
 
 /// A commit that is not known has a name in capitals, for the reader to replace.
-pub(crate) fn commands(summary: &Summary, bug: &Bug) -> Instruction {
+pub(crate) fn commands(summary: &Summary, bug: &Bug, runs: &[&Row]) -> Instruction {
     let bad = hash(&bug.build.commit).unwrap_or("HEAD");
 
     // A regression came after the baseline, whenever a night has last passed.
@@ -18,7 +19,7 @@ pub(crate) fn commands(summary: &Summary, bug: &Bug) -> Instruction {
     Instruction::new(
         &format!("git bisect start {bad} {good} && git bisect run sh -c '{script}'"),
         "Run it in a checkout, in the folder in which the campaign ran, with your build command in place of `make`. `summary.json` is beside `index.html`.",
-    )
+    ).with_variables(runs.iter().find_map(|row| needs(row)))
 }
 
 /// `--about commit=` takes any text.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use campaign::{Bug, Gone, Known, ProofFact, Proofs, Row, RunSymptom, Status, Summary, Symptom, SymptomAge};
 use internal::lists::{Order, distinct};
 use internal::shell::quoted;
+use judge::origin::Needs;
 use judge::run_health::NOT_STARTED;
 use judge::text::share;
 
@@ -322,8 +323,10 @@ pub(crate) fn repro(row: &Row) -> String {
 /// How a reader repeats a run. The record of a failure says what its directory lacks.
 pub(crate) fn repeat(row: &Row) -> Instruction {
     let directory = row.result.as_ref().and_then(|result| result.directory.as_deref());
-    let incidents = row.result.iter().flat_map(|result| result.anomalies.iter().chain(&result.doubts));
-    let mut needs = incidents.filter_map(|incident| incident.failure.as_ref()?.commands.needs.as_ref());
+    Instruction::repeat(&repro(row), directory.and(needs(row)), directory.unwrap_or_default(), PAGE)
+}
 
-    Instruction::repeat(&repro(row), directory.and(needs.next()), directory.unwrap_or_default(), PAGE)
+pub(super) fn needs(row: &Row) -> Option<&Needs> {
+    let mut incidents = row.result.iter().flat_map(|result| result.anomalies.iter().chain(&result.doubts));
+    incidents.find_map(|incident| incident.failure.as_ref()?.commands.needs.as_ref())
 }

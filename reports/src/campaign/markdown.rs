@@ -205,7 +205,8 @@ pub(crate) fn issue<'a>(summary: &Summary, finding: &Finding<'a>) -> Option<(&'a
         None => format!("{listed}\n**To repeat the test:** {}\n", command(&repeat(finding.rows[0]))),
     };
 
-    text += &format!("\n**To find the commit:** {}\n", command(&bisect::commands(summary, bug)));
+    text +=
+        &format!("\n**To find the commit:** {}\n", command(&bisect::commands(summary, bug, &finding.rows)));
     Some((&bug.id, text))
 }
 

@@ -197,7 +197,7 @@ impl Finding<'_> {
             Topic::Runs(_) | Topic::Gone(Gone::NotRetested | Gone::NotSeen | Gone::Flaky)
         );
         let bug = self.bug.filter(|bug| is_open && bug.run.is_some())?;
-        Some(bisect::commands(summary, bug))
+        Some(bisect::commands(summary, bug, &self.rows))
     }
 
     /// The identifier of its anomaly in the report of a run.

@@ -165,6 +165,7 @@ pub(super) fn files(dir: &RunPaths) -> BTreeMap<String, String> {
         ["run.json", "verdict.json", "nemesis.jsonl", "messages.jsonl", "history.jsonl", "history.jsonl.gz"];
     let mut paths = recorded.map(str::to_owned).to_vec();
     paths.extend(["assertions.jsonl", "crashes.json", "findings"].map(str::to_owned));
+    paths.extend(names(&dir.dir.join("target")).iter().map(|name| format!("target/{name}")));
     for node in names(&dir.nodes()) {
         paths.extend(names(&dir.nodes().join(&node)).iter().map(|name| format!("nodes/{node}/{name}")));
     }

@@ -203,7 +203,9 @@ impl Work<'_> {
         let mut command = Command::new(files::this_executable()?);
         command.args(["planned-run", "--parent", &std::process::id().to_string()]);
         let header = &self.directory.plan.header;
-        let about = header.about.iter().map(|(key, value)| format!("--about={key}={value}"));
+        let about = header.about.iter().map(|(key, value)| (key.as_str(), value.as_str()));
+        let about = about.chain(run.on_baseline.then_some(crate::plan::about::ON_BASELINE));
+        let about = about.map(|(key, value)| format!("--about={key}={value}"));
         let (whole_kinds, narrowed): (Vec<_>, Vec<_>) =
             header.known_in(&run.cell).partition(|known| known.title.is_none() && known.name.is_none());
 

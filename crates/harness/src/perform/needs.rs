@@ -9,6 +9,7 @@ use judge::origin::Needs;
 use regex_lite::Regex;
 
 use crate::files;
+use crate::plan::about::ON_BASELINE;
 use crate::plan::binary::Binaries;
 use crate::plan::{Plan, build_digest, containers};
 use crate::store::Record;
@@ -25,31 +26,27 @@ pub(super) fn of(plan: &Plan, binaries: &Binaries, suite: &Path, record: &Record
     let copies = BTreeSet::from_iter(copies.filter_map(|file| file.canonicalize().ok()));
     let server = tested.canonicalize().unwrap_or_else(|_| tested.to_owned());
 
-    let is_found = |folder: &Path| folder.join(files::name(tested)) == tested;
-    let is_in_path =
-        env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|folder| is_found(&folder));
+    let needed = build_digest::own_files(&*plan.target);
+    let is_own = needed.as_ref().is_some_and(|needed| needed.contains(&server));
+
+    // Any other program in `PATH` may be a build of the project, and the reader's one of that name another.
     let is_described = files.is_some() && plan.binary.is_none();
     let has_server = tested == suite
-        || is_described && (copies.contains(&server) || is_in_path && !is_own(files.as_ref(), tested));
+        || is_described && (copies.contains(&server) || !is_own && build_digest::is_interpreter(tested));
 
-    let needed = build_digest::own_files(&*plan.target);
     let lacks_files =
         needed.is_none_or(|needed| needed.iter().any(|file| *file != server && !copies.contains(file)));
-    let has_roles = !record.origin.roles.is_uniform();
-    let checkout = lacks_files || !has_server && has_roles || uses_other_files(plan);
+    let is_baseline = plan.labels.about.iter().any(|(key, value)| (&**key, &**value) == ON_BASELINE);
+    let checkout = lacks_files || is_baseline || !record.origin.roles.is_uniform() || uses_other_files(plan);
 
     Needs {
         checkout,
+        is_baseline,
         server: (!has_server && containers::of_target(&*plan.target).is_empty())
             .then(|| files::name(tested).to_owned()),
         variables: variables(plan, files.as_ref()),
         commit: record.origin.about.get("commit").cloned(),
     }
-}
-
-/// Whether a file is in the folder of the description.
-fn is_own(files: Option<&SystemFiles>, file: &Path) -> bool {
-    files.is_some_and(|files| file.starts_with(files.here()))
 }
 
 /// Whether `rerun` would look for files that no run keeps.

@@ -23,6 +23,9 @@ pub struct Labels {
 /// What is known, by `commit`, `branch`, `job` and the keys of the user.
 pub(crate) type About = BTreeMap<String, String>;
 
+/// The label of a run in which a release check tests the baseline.
+pub(crate) const ON_BASELINE: (&str, &str) = ("Tested build", "the baseline, not that of the commit");
+
 /// Parses `KEY=VALUE`.
 pub fn pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {

@@ -66,7 +66,8 @@ pub(crate) fn files(target: &dyn Target, reach: Reach) -> BTreeSet<PathBuf> {
     kept.chain(files_of_commands(target, reach).unwrap_or_default()).collect()
 }
 
-/// The files that a description names, and those in its folder that its scripts load, also the client's. `None` if a command does not say.
+/// The files that a description names, and those in its folder that its scripts load, also the client's. `None` if a command does not say,
+/// or if one of them is a shell script, which can start anything.
 pub(crate) fn own_files(target: &dyn Target) -> Option<BTreeSet<PathBuf>> {
     let Some(root) = target.configuration().folder() else { return Some(BTreeSet::new()) };
     let kept =
@@ -79,7 +80,18 @@ pub(crate) fn own_files(target: &dyn Target) -> Option<BTreeSet<PathBuf>> {
     kept.iter().skip(1).for_each(|file| named.add(file));
 
     let folder = root.canonicalize().ok()?;
-    Some(named.found.into_iter().filter(|file| file.starts_with(&folder)).chain(kept).collect())
+    let own =
+        BTreeSet::from_iter(named.found.into_iter().filter(|file| file.starts_with(&folder)).chain(kept));
+    let is_launcher = |file: &PathBuf| text_of(file).is_some_and(|text| is_shell_script(file, &text));
+    (!own.iter().any(is_launcher)).then_some(own)
+}
+
+pub(crate) fn is_interpreter(program: &Path) -> bool {
+    INTERPRETERS.contains(&without_version(program))
+}
+
+fn without_version(program: &Path) -> &str {
+    files::name(program).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.')
 }
 
 fn kept_files(target: &dyn Target, reach: Reach) -> Vec<PathBuf> {
@@ -155,8 +167,7 @@ impl NamedFiles<'_> {
     /// The files that the nodes of one role run; `None` if its command does not say.
     fn of_command(mut self, target: &dyn Target) -> Option<BTreeSet<PathBuf>> {
         let words = target.configuration().command_words();
-        let name =
-            files::name(Path::new(words.first()?)).trim_end_matches(|c: char| c.is_ascii_digit() || c == '.');
+        let name = without_version(Path::new(words.first()?));
         if TOOLS.contains(&name) {
             return None;
         }
