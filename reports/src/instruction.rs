@@ -67,6 +67,10 @@ impl Instruction {
 
         let mut command = without_folders(recorded);
         let mut advice = in_checkout(&tested);
+        if let Some(Needs { server, .. }) = needs {
+            let example = server.as_ref().map(|name| format!(", such as `{name}`")).unwrap_or_default();
+            advice += &format!(" Servers that it finds in `PATH` have to be the tested builds{example}.");
+        }
         for option in of_old_build {
             command = command.replace(&format!("{option} {FOLDER}/"), &format!("{option} {FOLDER}/OLD/"));
             advice += &format!(" `{option}` names the old build, the baseline.");
@@ -225,6 +229,13 @@ mod tests {
             text.contains("--binary PATH/TO/OLD/kv.toml") && text.contains("`--binary` names the old build"),
             "{text}"
         );
+    }
+
+    #[test]
+    fn checkout_is_not_enough_for_a_server_from_the_search_path() {
+        let needs = Needs { checkout: true, server: Some("kv".into()), ..Needs::default() };
+        let text = shown("shakedown run kv.toml", Some(&needs));
+        assert!(text.contains("in `PATH` have to be the tested builds, such as `kv`."), "{text}");
     }
 
     #[test]
