@@ -28,7 +28,6 @@ mod odd_account;
 use std::cmp::Reverse;
 
 use history::{History, Operations, Outcome, ValueId};
-use internal::text::grouped;
 use rustc_hash::FxHashMap;
 use serde_json::{Value, json};
 
@@ -200,6 +199,7 @@ impl Bank {
             )
         });
         let balances = joined(listed.chain((read.len() > MAX_LISTED).then(|| "…".to_owned())), ", ");
+        let balances = if read.is_empty() { "no account" } else { &balances };
         let mut sentence =
             format!("{damage}. {} read {balances} at {}", capitalized(&text.who(at)), text.ended(at));
 
@@ -207,12 +207,12 @@ impl Bank {
         if let (2.., Some(least), Some(most)) = (wrong.len(), totals().min(), totals().max()) {
             let range = if least == most { String::new() } else { format!(", from {least} to {most}") };
             let reads = count(self.reads.len(), "read");
-            sentence += &format!(". {} of {reads} had a wrong total{range}", grouped(wrong.len() as u64));
+            sentence += &format!(". {} of {reads} had a wrong total{range}", wrong.len());
         }
 
         // Transfers that are open during a read can explain any balance, and the last read has the fewest of them.
         let odd = |&(at, total): &(usize, i128)| {
-            OddAccount::find(text.operations, self.opened?, at, total > wanted)
+            OddAccount::find(text.operations, self.opened?, at, total - wanted)
         };
         if let Some(odd) = odd(&(at, found)) {
             let sentence = format!("{sentence}. Account {}", odd.sentence(text));

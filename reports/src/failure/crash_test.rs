@@ -18,7 +18,8 @@ use crate::faults::active;
 use crate::load::Run;
 use crate::text::{joined, plural, shortened};
 
-const UNDAMAGED: &str = "No file was damaged: the server started on all that it had written to its files.";
+const UNDAMAGED: &str =
+    "No file was damaged: the server was started on all that it had written to its files.";
 
 pub(super) fn of_all(dir: &RunPaths, run: &Run, sweep: &Sweep) -> Vec<Failure> {
     // The report names what cannot be read.
@@ -117,6 +118,7 @@ fn has_all_writes(finding: &CrashFinding) -> bool {
     let crashes = Vec::from_iter(finding.cut.iter().map(|cut| cut.crash).chain(finding.second_crash));
     let has_restarted = !crashes.is_empty() || finding.stop.is_some();
     has_restarted
+        && !finding.standing.is_doubt()
         && finding.changed_by_set_up.is_none()
         && !crashes.iter().any(|crash| crash.is_power_failure())
 }

@@ -10,17 +10,18 @@ use crate::text::Text;
 /// How many transfers a proof shows.
 const MAX_TRANSFERS: usize = 4;
 
-/// The acknowledged transfers that ended last before the end of a read.
+/// The transfers that can have changed what a read saw, as far as they were open last.
 pub(super) fn last_transfers(operations: &Operations, read: usize) -> Vec<usize> {
     let transfer = operations.names().find("transfer");
     let is_meant = |at: &usize| {
         Some(operations.function(*at)) == transfer
+            && operations.outcome(*at) != Outcome::Fail
             && operations.output(*at) != ValueId::FALSE
-            && operations.ret(*at) <= operations.ret(read)
+            && Some(operations.call(*at)) <= operations.ret(read)
     };
 
-    let mut all = Vec::from_iter(operations.with_outcome(Outcome::Ok).filter(is_meant));
-    all.sort_by_key(|at| operations.ret(*at));
+    let mut all = Vec::from_iter((0..operations.len()).filter(is_meant));
+    all.sort_by_key(|at| (operations.ret(*at).is_none(), operations.ret(*at)));
     all.split_off(all.len().saturating_sub(MAX_TRANSFERS))
 }
 
@@ -37,14 +38,9 @@ pub(super) struct OddAccount {
 }
 
 impl OddAccount {
-    /// The account that is furthest from its possible balances, in the direction in which the total is wrong. `opened` has the initial
+    /// The account whose distance from its possible balances is most like the `error` of the total. `opened` has the initial
     /// balances. A bank that inserts or deletes accounts has none, because the amounts of deletes are not recorded.
-    pub(super) fn find(
-        operations: &Operations,
-        opened: ValueId,
-        read: usize,
-        is_too_much: bool,
-    ) -> Option<Self> {
+    pub(super) fn find(operations: &Operations, opened: ValueId, read: usize, error: i128) -> Option<Self> {
         let values = operations.values();
         let initial = FxHashMap::from_iter(balances(operations, opened)?);
         let entries = values.list(operations.output(read))?;
@@ -80,8 +76,11 @@ impl OddAccount {
             }
         }
 
-        let excess = |one: &Self| if is_too_much { one.balance - one.most } else { one.least - one.balance };
-        accounts.into_values().filter(|one| excess(one) > 0).max_by_key(|one| (excess(one), one.name.0))
+        let excess = |one: &Self| if error > 0 { one.balance - one.most } else { one.least - one.balance };
+        accounts
+            .into_values()
+            .filter(|one| excess(one) > 0)
+            .min_by_key(|one| (excess(one).abs_diff(error.abs()), one.name.0))
     }
 
     fn add(&mut self, at: usize, change: i128, is_certain: bool) {
@@ -133,5 +132,16 @@ mod tests {
         let finding = super::super::bank(&rows.history(), &Budget::default()).unwrap();
         expect_test::expect![[r#"Money appeared: 3 accounts had 33 in total instead of 30. Process 1 (via n2) read a: 12, b: 13, c: 8 at 0.000000012 s. 2 of 3 reads had a wrong total, from 33 to 55. Account "c" had 8, but the transfers until then leave it with 5."#]].assert_eq(&finding.anomalies[0].explanation);
         assert_eq!(finding.anomalies[0].operations.len(), 3);
+    }
+
+    #[test]
+    fn stale_balance_is_not_blamed_for_the_money_of_another_account() {
+        let mut rows = Rows::default();
+        rows.push(0, ("open", json!([["a", 10], ["b", 10], ["c", 10]])), (Outcome::Ok, Value::Null), (1, 2));
+        rows.push(1, ("transfer", json!(["a", "b", 8])), (Outcome::Ok, Value::Null), (3, 4));
+        rows.push(2, ("read", Value::Null), (Outcome::Ok, json!([["a", 10], ["b", 10], ["c", 11]])), (5, 6));
+
+        let finding = super::super::bank(&rows.history(), &Budget::default()).unwrap();
+        assert!(finding.anomalies[0].explanation.contains(r#"Account "c" had 11"#), "{finding:?}");
     }
 }

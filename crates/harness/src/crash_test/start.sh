@@ -15,7 +15,7 @@ absolute() {
 # Prints the path of a program. If it is not at its recorded place, PATH may have one of that name. $2 is what the user has named.
 program() {
   if [ -e "$1" ]; then absolute "$1"; return; fi
-  found=$(command -v "${2:-${1##*/}}") || { echo "cannot find $1; name your build of the server with SERVER=FILE" >&2; exit 2; }
+  found=$(command -v "${2:-${1##*/}}") || { echo "cannot find $1; put it in PATH, or name your server with SERVER=FILE" >&2; exit 2; }
   [ -n "${2:-}" ] || echo "using $found in place of $1" >&2
   echo "$found"
 }
