@@ -9,7 +9,16 @@ from jsonschema import Draft7Validator
 from jsonschema.exceptions import best_match
 
 TEMPLATES = Path("crates/cli/src/new")
-FOLDERS = ["bench", "crates/cli/src/new", "crates/cli/src/reproduce", "deploy", "examples", "targets/systems", "tests/zoo", "xtask/campaigns"]
+FOLDERS = [
+    "bench",
+    "crates/cli/src/new",
+    "crates/cli/src/reproduce",
+    "deploy",
+    "examples",
+    "targets/systems",
+    "tests/zoo",
+    "xtask/campaigns",
+]
 
 # All other TOML files are validated, so that a misspelled key cannot make a file look like something else.
 OTHER_FILES = ["Cargo.toml", "bugs.toml", "pyproject.toml", "tikv.toml"]
