@@ -5,6 +5,7 @@ use std::borrow::Borrow;
 use checker::Anomaly;
 use checker::events::windows;
 use checker::order::{TimeSpan, repetitions};
+use checker::symptom::REFUSED_FUNCTION;
 use checker::verdict::{LOSSES, LOST_WRITE};
 use history::{History, Nanos, RunEvent};
 use internal::lists::Order;
@@ -28,6 +29,11 @@ impl<T: Borrow<Anomaly>> Ranked<T> {
         LOSSES.contains(&&*self.anomaly().kind)
     }
 
+    /// Whether it says only that requests were not served.
+    fn is_unserved(&self) -> bool {
+        ["unavailable", REFUSED_FUNCTION].contains(&&*self.anomaly().kind)
+    }
+
     /// Whether the crash happened during the proof, or before data was found to be missing.
     fn follows(&self, crash: Nanos) -> bool {
         let lacks_data = self.is_loss() || self.anomaly().kind == "wrong-sum";
@@ -38,8 +44,8 @@ impl<T: Borrow<Anomaly>> Ranked<T> {
 /// Puts one anomaly of each kind before any repeat, and within a kind lost writes and then the shortest proof first.
 ///
 /// Among kinds, lost writes come first, because others may be their consequence, and those without operations
-/// last. Only unavailability comes behind these, because it often is a consequence of a crash. A crash comes
-/// before the losses that follow it. Equally clear anomalies keep their order.
+/// last. Only requests that were not served come behind these, because they often are a consequence of a crash. A crash
+/// comes before the losses that follow it. Equally clear anomalies keep their order.
 pub(crate) fn sort<T: Borrow<Anomaly>>(anomalies: &mut Vec<T>, history: &History, events: &[RunEvent]) {
     if anomalies.len() < 2 {
         return;
@@ -64,7 +70,7 @@ pub(crate) fn sort<T: Borrow<Anomaly>>(anomalies: &mut Vec<T>, history: &History
     let rounds = repetitions(ranked.iter().map(|one| &*one.anomaly().kind));
     let mut ranked = Vec::from_iter(rounds.into_iter().zip(ranked));
     ranked.order_by_key(|(round, one)| {
-        (*round, one.anomaly().kind == "unavailable", one.span.is_none(), !one.is_loss(), one.difficulty)
+        (*round, one.is_unserved(), one.span.is_none(), !one.is_loss(), one.difficulty)
     });
 
     if let Some(time) = first_crash(events)

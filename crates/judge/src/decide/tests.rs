@@ -127,6 +127,15 @@ fn each_kind_comes_before_any_repeat_and_lost_writes_first() {
 }
 
 #[test]
+fn node_that_does_not_run_comes_before_the_functions_that_it_refuses() {
+    for cause in ["crash", "restart-failed", "migration-failed"] {
+        let mut anomalies = vec![anomaly("", "refused-function", &[]), anomaly("", cause, &[])];
+        order::sort(&mut anomalies, &history(), &[]);
+        assert_eq!(anomalies[0].kind, cause);
+    }
+}
+
+#[test]
 fn change_of_the_leader_between_lost_writes_and_the_read_is_named() {
     let leader = |second: u64, node| RunEvent::Leader {
         time: Nanos::from_millis(1000 * second + 600),
