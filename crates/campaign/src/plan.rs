@@ -12,6 +12,7 @@ use internal::lists::Order;
 use jiff::civil::Date;
 use judge::Ledger;
 use judge::crash_test::SweepFigures;
+use judge::origin::Needs;
 use serde::{Deserialize, Serialize};
 
 use super::baseline::Purpose;
@@ -436,6 +437,8 @@ pub struct RunResult {
     pub starved_share: Option<f64>,
     /// The command that repeats the run.
     pub repro: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs: Option<Needs>,
     pub figures: Figures,
     /// Its `sometimes` and `reachable` assertions. A summary has only their sums.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -320,13 +320,12 @@ pub(crate) fn repro(row: &Row) -> String {
     }
 }
 
-/// How a reader repeats a run. The record of a failure says what its directory lacks.
 pub(crate) fn repeat(row: &Row) -> Instruction {
     let directory = row.result.as_ref().and_then(|result| result.directory.as_deref());
-    Instruction::repeat(&repro(row), directory.and(needs(row)), directory.unwrap_or_default(), PAGE)
+    Instruction::repeat(&repro(row), needs(row), directory.unwrap_or_default(), PAGE)
 }
 
+/// What the directory of a run lacks for a repeat; `None` without a directory.
 pub(super) fn needs(row: &Row) -> Option<&Needs> {
-    let mut incidents = row.result.iter().flat_map(|result| result.anomalies.iter().chain(&result.doubts));
-    incidents.find_map(|incident| incident.failure.as_ref()?.commands.needs.as_ref())
+    row.result.as_ref().filter(|result| result.directory.is_some())?.needs.as_ref()
 }

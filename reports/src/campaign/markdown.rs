@@ -7,7 +7,7 @@ use campaign::{Gone, RunSymptom, Status, Summary, SymptomAge};
 use judge::failure::MAX_LOG_LINES;
 
 use super::entries::entries;
-use super::finding::{Finding, PAGE, Topic, Words, age, repeat, repro, title};
+use super::finding::{Finding, PAGE, Topic, Words, age, needs, repeat, repro, title};
 use super::known_entry::{KnownEntry, WITHOUT_FILE};
 use super::{accepting, bisect};
 use crate::instruction::Instruction;
@@ -162,10 +162,10 @@ fn entry(finding: &Finding<'_>, max_lines: usize) -> String {
 fn record(one: &RunSymptom<'_>, max_lines: usize) -> Option<String> {
     let mut record = one.record()?.clone();
     record.commands.repeat = repro(one.row);
+    record.commands.needs = needs(one.row).cloned();
 
     let directory = one.row.result.as_ref()?.directory.as_ref();
     let run = directory.map(|path| format!("**Run:** {}\n\n", with_code(&format!("`{path}`"))));
-    record.commands.needs.take_if(|_| directory.is_none());
     let body = failure::markdown::body(&record, max_lines, directory.map_or("", String::as_str), PAGE);
     Some(run.unwrap_or_default() + &body)
 }

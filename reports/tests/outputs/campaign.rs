@@ -15,6 +15,7 @@ use jiff::civil::{Date, date};
 use judge::build::Build;
 use judge::campaign_link::Started;
 use judge::failure::{Failure, LogLine, ProofOperation};
+use judge::origin::Needs;
 use judge::run_health::NOT_STARTED;
 use proptest::prelude::*;
 use reports::campaign::{annotations, headline, render};
@@ -64,6 +65,17 @@ fn worst_of_different_results_counts_and_is_flaky() {
         - **etcd: register, kill, 3 nodes**: Several results of this run differ; the worst one counts
         <p>Several results of this run differ; the worst one counts.</p>"#]]
     .assert_eq(&lines_with(&texts(&summary), &["Several results"]));
+}
+
+#[test]
+fn command_of_a_run_without_a_failure_names_its_build_and_its_variables() {
+    let (header, planned, mut results) = campaign(1);
+    let needs = Needs { server: Some("kv".into()), variables: vec!["TOKEN".into()], ..Needs::default() };
+    results[0] =
+        RunResult { outcome: RunOutcome::Unknown, code: 3, needs: Some(needs), ..results[0].clone() };
+
+    let page = render(&summarize(&header, &planned, results), "").unwrap().html;
+    assert!(page.contains("Export <code>TOKEN</code> first") && page.contains("PATH/TO/kv"), "{page}");
 }
 
 #[test]

@@ -129,6 +129,7 @@ fn result(planned: &PlannedRun) -> Option<RunResult> {
         seed_version: 0,
         machine: String::new(),
         repro: format!("shakedown run {}", planned.arguments.join(" ")),
+        needs: None,
         figures: Figures { ok: 9000 + u64::from(run * 31 % 4000), ..Figures::default() },
         schema: SCHEMA,
     })
