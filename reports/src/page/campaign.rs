@@ -200,6 +200,16 @@ impl Finding<'_> {
         Some(bisect::commands(summary, bug, &self.rows))
     }
 
+    /// Only the first run with a seed is named by it, because a release check repeats one many times.
+    fn link_text(&self, row: &Row) -> String {
+        let seed = row.planned.seed;
+        let mut earlier = self.rows.iter().take_while(|other| other.planned.run != row.planned.run);
+        match earlier.any(|other| other.planned.seed == seed && other.planned.cell == row.planned.cell) {
+            true => "repeat".to_owned(),
+            false => format!("report of seed {seed}"),
+        }
+    }
+
     /// The identifier of its anomaly in the report of a run.
     fn anomaly_id(&self, row: &Row) -> Option<&str> {
         let own = self.occurrences.iter().find(|one| one.row.planned.run == row.planned.run)?;

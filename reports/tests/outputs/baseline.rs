@@ -257,6 +257,7 @@ fn every_report_begins_with_the_answer_and_has_the_repeats() {
 
     assert!(files.markdown.starts_with("## Answer: do not release: 1 regression ("), "{}", files.markdown);
     assert!(files.html.contains("do not release: 1 regression (1 run, without --explore)</span></h1>"));
+    assert!(files.html.contains("report of seed") && files.html.contains(">repeat</a>"));
     for text in [&files.markdown, &files.html, &files.junit, &files.bugs[0].1] {
         assert!(
             text.contains("a regression at the 1 % level: 5 of 5 here, 0 of 5 on the baseline"),

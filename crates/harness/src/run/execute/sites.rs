@@ -4,6 +4,7 @@ use history::{Caveat, NodeId, Topic};
 use internal::lists::distinct;
 use internal::text::{count, grouped};
 use judge::scenarios::SiteHits;
+use judge::text::plural;
 use nemesis::{Event, Nemesis};
 
 use super::Run;
@@ -99,7 +100,7 @@ impl Run<'_> {
                 grouped(ran.len() as u64),
                 program.name,
                 count(functions, "function"),
-                count(program.sites.sites.len(), "site"),
+                plural(program.sites.sites.len(), "site"),
             ));
         }
         (!programs.is_empty() || !self.looks_for_sites()).then_some(hits)
