@@ -32,6 +32,9 @@ pub const LOGGED: &str = "logged a forbidden line: ";
 pub const MIGRATION_FAILED: &str = "migration-failed";
 pub const REFUSED_FUNCTION: &str = "refused-function";
 
+/// The kind of an exit at the start from a state whose only damage is a torn write.
+pub const TORN_WRITE_REFUSAL: &str = "torn-write-refusal";
+
 /// The kind of the incident that stands for all symptoms beyond a limit.
 const UNLISTED: &str = "unlisted-failures";
 

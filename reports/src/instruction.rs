@@ -53,7 +53,7 @@ impl Instruction {
         if needs.is_some_and(|needs| !needs.checkout) || recorded.starts_with(RERUN) {
             let server = needs.and_then(|needs| needs.server.as_ref());
             let binary = server.map(|name| format!(" --binary {}", quoted(&format!("{FOLDER}/{name}"))));
-            let build = server.map(|name| format!(" It needs a build of `{name}` from {tested}."));
+            let build = server.map(|name| format!(" {}", needs_build(name, &tested)));
             let command = format!("{RERUN}{}{}", quoted(run), binary.unwrap_or_default());
             let advice = format!("Run it in the folder of {page}.{}", build.unwrap_or_default());
             return Self::new(&command, &advice).with_variables(needs);
@@ -98,7 +98,7 @@ impl Instruction {
         let server = needs.and_then(|needs| needs.server.as_ref());
         let named = server.map(|name| format!("SERVER={} ", quoted(&format!("{FOLDER}/{name}"))));
         let build = match server {
-            Some(name) => format!("It needs a build of `{name}` from {tested}."),
+            Some(name) => needs_build(name, &tested),
             None => "`SERVER=FILE` before it chooses another build.".to_owned(),
         };
         let system = match needs.is_some_and(|needs| !needs.checkout) {
@@ -128,7 +128,12 @@ impl Instruction {
 }
 
 pub(crate) fn in_checkout(tested: &str) -> String {
-    format!("Build a checkout of {tested}, and run it there, in the folder in which the test ran.")
+    format!("Build a checkout of {tested}, and run it there, in the same subfolder as the test.")
+}
+
+/// The server may be built from the commit, or installed beside it.
+fn needs_build(server: &str, tested: &str) -> String {
+    format!("It needs the build of `{server}` that belongs to {tested}.")
 }
 
 fn tested_commit(needs: Option<&Needs>) -> String {
@@ -144,19 +149,33 @@ fn without_folders(command: &str) -> String {
         return command.to_owned();
     };
 
-    let mut words = typed.clone();
-    for (position, word) in words.iter_mut().enumerate().skip(2) {
-        let is_named = |text: &str| FILE_OPTIONS.contains(&text.split('=').next().unwrap_or_default());
-        if position == 2 || is_named(word) || FILE_OPTIONS.contains(&&*typed[position - 1]) {
-            *word = String::from_iter(word.split_inclusive([',', '=', ':']).map(without_folder));
-        }
-    }
+    let (start, arguments) = typed.split_at(typed.len().min(2));
+    let words = [start, &with_placeholders(arguments)].concat();
+    if words == typed { command.to_owned() } else { line(&words) }
+}
 
-    if words == typed {
-        command.to_owned()
-    } else {
-        Vec::from_iter(words.iter().map(|word| quoted(word))).join(" ")
-    }
+/// Those arguments of a planned run that name files of its machine, as the reader has to type them; empty if it has none.
+pub(crate) fn moved_files(arguments: &[String]) -> String {
+    let pairs = with_placeholders(arguments).into_iter().zip(arguments);
+    let moved = Vec::from_iter(pairs.filter(|(word, planned)| word != *planned).map(|(word, _)| word));
+    line(&moved).replace(&format!("--baseline={FOLDER}/"), &format!("--baseline={FOLDER}/OLD/"))
+}
+
+/// The first argument is the subject of the command, such as a description.
+fn with_placeholders(arguments: &[String]) -> Vec<String> {
+    let is_named = |text: &str| FILE_OPTIONS.contains(&text.split('=').next().unwrap_or_default());
+    let replaced = |(position, word): (usize, &String)| {
+        if position == 0 || is_named(word) || FILE_OPTIONS.contains(&&*arguments[position - 1]) {
+            String::from_iter(word.split_inclusive([',', '=', ':']).map(without_folder))
+        } else {
+            word.clone()
+        }
+    };
+    arguments.iter().enumerate().map(replaced).collect()
+}
+
+fn line(words: &[String]) -> String {
+    Vec::from_iter(words.iter().map(|word| quoted(word))).join(" ")
 }
 
 /// Two slashes begin the rest of a URL.
@@ -214,7 +233,7 @@ mod tests {
         };
         expect_test::expect![[r#"
             TOKEN="${TOKEN:?}" shakedown rerun 'runs/a b' --binary PATH/TO/kv
-            Run it in the folder of this page. It needs a build of `kv` from commit `4f1c22a`. Put your folder in place of `PATH/TO`. Export `TOKEN` first; no file has the values of variables."#]].assert_eq(&shown("shakedown run /ci/kv.toml", Some(&needs)));
+            Run it in the folder of this page. It needs the build of `kv` that belongs to commit `4f1c22a`. Put your folder in place of `PATH/TO`. Export `TOKEN` first; no file has the values of variables."#]].assert_eq(&shown("shakedown run /ci/kv.toml", Some(&needs)));
         expect_test::expect![[r#"
             shakedown rerun 'runs/a b'
             Run it in the folder of this page."#]]
@@ -244,7 +263,7 @@ mod tests {
                         --node-arg /v1 --at http://db/v1 --image docker://kv";
         expect_test::expect![[r#"
             shakedown run PATH/TO/kv.toml --binary api=PATH/TO/api,db=./db --baseline=PATH/TO/old --faults kill,scenario:PATH/TO/a.scenario --node-arg /v1 --at http://db/v1 --image docker://kv
-            Build a checkout of the tested commit, and run it there, in the folder in which the test ran. `--baseline` names the old build, the baseline. Put your folder in place of `PATH/TO`."#]].assert_eq(&shown(recorded, None));
+            Build a checkout of the tested commit, and run it there, in the same subfolder as the test. `--baseline` names the old build, the baseline. Put your folder in place of `PATH/TO`."#]].assert_eq(&shown(recorded, None));
     }
 
     proptest! {

@@ -79,6 +79,16 @@ fn typed(folder: &str, command: &str) -> String {
     format!("cd {folder} && export TOKEN=another-token-12 PATH={programs}:\"$PATH\" && {command}")
 }
 
+/// Does in the fresh build what `git bisect` would do for one commit.
+fn bisected(reviewer: &Folder, summary: &Summary) -> String {
+    let bug = format!("report/bugs/{}.md", summary.plan.past.bugs[0].id);
+    let (_, command) = instruction(reviewer, &bug, "To find the commit");
+
+    let step = command.split_once("git bisect run ").unwrap().1.replace("make ||", "true ||");
+    let step = step.replace("PATH/TO/summary", "../report/summary").replace("PATH/TO/OLD", "../old");
+    reviewer.bash(1, &typed("fresh", &step.replace("PATH/TO", ".")))
+}
+
 fn failed_run(summary: &Summary) -> String {
     let mut failed = summary.results().filter(|(_, result)| result.code == 1);
     format!("report/{}", failed.next().unwrap().1.directory.as_ref().unwrap())
@@ -93,7 +103,7 @@ fn failed_run_is_repeated_with_the_commands_of_its_files() {
 
     for (file, folder) in [(&format!("{run}/failure.md"), &*run), (&bug, "report")] {
         let (advice, command) = instruction(&reviewer, file, "To repeat the test");
-        assert_has(&advice, &["`kv` from commit `4f1c22a`", "`TOKEN`"]);
+        assert_has(&advice, &["`kv` that belongs to commit `4f1c22a`", "`TOKEN`"]);
         assert_has(
             &reviewer.bash(1, &typed(folder, &command.replace("PATH/TO", &fresh))),
             &["1 of 1 reproduced"],
@@ -102,6 +112,14 @@ fn failed_run_is_repeated_with_the_commands_of_its_files() {
 
     let (_, logs) = instruction(&reviewer, &format!("{run}/failure.md"), "To see more");
     assert_has(&reviewer.bash(0, &typed(&run, &logs)), &["A1 contradiction"]);
+    assert_has(&bisected(&reviewer, &summary), &["this build has the bug"]);
+
+    let page = reviewer.read(&format!("{run}/report.html"));
+    let links = Vec::from_iter(page.split("href=\"./").skip(1).map(|rest| rest.split('"').next().unwrap()));
+    assert!(links.contains(&"run.json"), "{links:?}");
+    for link in links.iter().filter(|link| !link.starts_with("target/")) {
+        assert!(reviewer.join(&run).join(link).exists(), "{link}");
+    }
 }
 
 #[test]
@@ -158,4 +176,6 @@ fn release_check_links_every_run_and_its_upgrade_is_repeated_in_a_checkout() {
 
     let command = command.replace("PATH/TO/OLD", "../old").replace("PATH/TO", ".");
     assert_has(&reviewer.bash(1, &typed("fresh", &command)), &["VIOLATION"]);
+    assert_has(&bisected(&reviewer, &summary), &["this build has the bug"]);
+    assert_has(&reviewer.read("report/index.html"), &["repeat, baseline", "repeat, new build"]);
 }

@@ -124,9 +124,8 @@ fn merged_shards_give_the_page_of_one_directory_and_a_missing_one_is_not_run() {
     dir.run(1, "campaign merge shard-1 shard-2");
     dir.run(1, "campaign merge shard-2 shard-1 shard-2 --out again");
     for file in ["index.html", "junit.xml", "summary.json", "summary.md"] {
-        // The attachments in `junit.xml` and the lines for `git bisect` have the path of the directory.
+        // The attachments in `junit.xml` have the path of the directory.
         let again = dir.read(&format!("again/{file}")).replace("again/runs/", "merged/runs/");
-        let again = again.replace("campaign retest again ", "campaign retest merged ");
         assert_eq!(dir.read(&format!("merged/{file}")), again, "{file}");
     }
     let all = summary(&dir, "merged");

@@ -4,6 +4,7 @@
 
 use checker::RunOutcome;
 use checker::assertions::covers;
+use checker::symptom::TORN_WRITE_REFUSAL;
 use judge::ledger::{Entry, Lack, State, Subject};
 use judge::requirement::{Requirement, Step};
 use judge::run_health::NOT_STARTED;
@@ -51,6 +52,16 @@ impl RunResult {
     pub(super) fn may_omit(&self, kind: &str) -> bool {
         let mut symptoms = self.anomalies.iter().map(|one| &one.symptom);
         symptoms.any(|symptom| symptom.is_unlisted() || symptom.is_unnamed_test() && symptom.kind == kind)
+    }
+
+    /// A crash test calls the same exit a refusal or a crash, depending on whether the state fails in another way too.
+    fn has_exit_in_place_of(&self, kind: &str) -> bool {
+        let has = |kind: &str| self.kinds.iter().any(|own| own == kind);
+        match kind {
+            "crash" => has(TORN_WRITE_REFUSAL) && !has(kind),
+            TORN_WRITE_REFUSAL => has("crash") && !has(kind),
+            _ => false,
+        }
     }
 
     /// Whether a function has been tried, and has never worked. No budget and no choice of a workload explains that.
@@ -121,6 +132,7 @@ impl Row {
             && result.lacks().next().is_none()
             && result.doubts.iter().all(is_harmless)
             && !result.may_omit(kind)
+            && !(self.status == Status::Failed && result.has_exit_in_place_of(kind))
     }
 
     /// Its result, if its figures say something about its build.

@@ -9,11 +9,9 @@ use std::time::SystemTime;
 
 use anyhow::Context;
 use history::RunPaths;
+pub(crate) use judge::run::DATA_FOLDERS;
 
 use crate::exit::usage;
-
-/// The folders of a node whose files are its data. With a simulated disk they are in `disk`.
-pub(crate) const DATA_FOLDERS: [&str; 2] = ["data", "disk"];
 
 /// The folder of a run, or of a finding, that is `{state}`.
 pub(crate) const STATE_FOLDER: &str = "state";

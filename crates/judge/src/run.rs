@@ -19,6 +19,9 @@ use crate::text::plural;
 /// The format of `run.json`.
 pub const SCHEMA: u32 = 2;
 
+/// The folders of a node whose files are its data. With a simulated disk they are in `disk`.
+pub const DATA_FOLDERS: [&str; 2] = ["data", "disk"];
+
 /// Fields of messages whose numbers are no values of the system.
 const NUMBERS: [&str; 3] = ["msg_id", "in_reply_to", "code"];
 

@@ -19,7 +19,7 @@ use crate::campaign::known_entry::KnownEntry;
 use crate::campaign::{Headline, answer, bisect, last_pass, limits, tested};
 use crate::conclusion::Conclusion;
 use crate::glossary;
-use crate::instruction::{FOLDER, Instruction, in_checkout};
+use crate::instruction::{FOLDER, Instruction, in_checkout, moved_files};
 use crate::svg::escape;
 use crate::text::{self, clip, joined, plural, prefixed, printable, span, versioned, wall};
 
@@ -130,7 +130,10 @@ fn again(summary: &Summary) -> Instruction {
     let minutes = summary.results().map(|(_, result)| result.seconds / 60.0).sum::<f64>().ceil();
     let budget =
         if summary.plan.is_open_ended() { format!(" --budget {minutes}m --jobs 1") } else { String::new() };
-    let advice = format!("{} `plan.jsonl` is beside this page.", in_checkout("the tested commit"));
+    let mut advice = format!("{} `plan.jsonl` is beside this page.", in_checkout("the tested commit"));
+    if summary.runs.iter().any(|row| !moved_files(&row.planned.arguments).is_empty()) {
+        advice += " The files that it names by absolute paths have to be at those places.";
+    }
     Instruction::new(&format!("shakedown campaign run {FOLDER}/plan.jsonl --out again{budget}"), &advice)
 }
 
@@ -290,9 +293,9 @@ fn untested(group: &[Tried]) -> BTreeMap<&str, Vec<&str>> {
 /// Why a release check has made a run, and of which build.
 fn purpose(summary: &Summary, row: &Row) -> String {
     let purpose = match row.planned.purpose {
-        Some(Purpose::Upgrade) => return "upgrade".to_owned(),
         Some(Purpose::Speed) => "speed",
-        None if summary.plan.retested_by(row.planned.run).is_some() => "repeat",
+        _ if summary.plan.retested_by(row.planned.run).is_some() => "repeat",
+        Some(Purpose::Upgrade) => "upgrade",
         None => "search",
     };
     format!("{purpose}, {}", if row.planned.on_baseline { "baseline" } else { "new build" })

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::path::Path;
 
 use checker::availability::longest_gap_with_majority;
 use checker::{Counts, RunOutcome};
 use history::{Nanos, RunInfo, RunPaths};
 use judge::campaign_link::CampaignLink;
 use judge::crash_test::Sweep;
+use judge::run::DATA_FOLDERS;
 
 use super::tables;
 use crate::commands;
@@ -174,6 +176,11 @@ pub(super) fn files(dir: &RunPaths) -> BTreeMap<String, String> {
         files.insert(path, if metadata.is_dir() { "directory".to_owned() } else { bytes(metadata.len()) });
     }
     files
+}
+
+/// Whether one of [`files`] is the data of a node. A published copy lacks it, so a link would be dead there.
+pub(super) fn is_data(path: &str) -> bool {
+    path.starts_with("nodes/") && DATA_FOLDERS.iter().any(|name| Path::new(path).ends_with(name))
 }
 
 /// The facts above the plots.

@@ -122,6 +122,23 @@ fn run_is_known_only_if_each_of_its_tests_is() {
 }
 
 #[test]
+fn exit_under_its_other_name_is_no_pass() {
+    let of_kind = |kind| [failed(&[Symptom::of_kind(kind)])];
+    for (before, after, is_pass) in [
+        ("crash", "torn-write-refusal", false),
+        ("torn-write-refusal", "crash", false),
+        ("crash", "lost", true),
+    ] {
+        let bug = &night(None, &[], &of_kind(before)).plan.past.bugs[0];
+        assert_eq!(
+            bug.is_passed_by(&night(None, &[], &of_kind(after)).runs[0]),
+            is_pass,
+            "{before}, {after}"
+        );
+    }
+}
+
+#[test]
 fn name_of_an_entry_matches_only_itself() {
     assert!(!is_known(&entry(Some("test_issue_#")), &[test("test_issue_101")]));
     assert!(!is_known(&entry(Some("API")), &[test("API: keeps the total")]));

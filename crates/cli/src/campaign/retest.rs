@@ -31,7 +31,7 @@ pub(super) struct Args {
     /// How many runs have to pass [default: so many that a build with the bug passes them in 1 of 100 tries]
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1000))]
     times: Option<u32>,
-    /// Options of `run` that replace those of the campaign, such as `-- --binary ./server`
+    /// A target or options of `run` that replace those of the campaign, such as `-- kv.toml --binary ./server`
     #[arg(last = true, value_name = "RUN OPTIONS")]
     options: Vec<String>,
 }
@@ -69,7 +69,7 @@ impl Retest {
 
         let mut sought = summary.sought(bug).context("the campaign has not recorded a run of this bug")?;
         sought.run = campaign::restored_run(&sought.run);
-        let typed = Arguments::parse_options(&args.options)?;
+        let typed = Arguments::parse(&args.options)?;
         let arguments = typed.over(&Arguments::parse(&sought.run.arguments)?);
         campaign::require_values(&arguments.words())?;
 

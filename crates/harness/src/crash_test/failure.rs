@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use checker::Anomaly;
-use checker::symptom::Symptom;
+use checker::symptom::{Symptom, TORN_WRITE_REFUSAL};
 use history::NodeId;
 use internal::text::shortened;
 use judge::incident::{Incident, Standing};
@@ -14,7 +14,6 @@ use machine::disk::recording::without_numbers;
 use crate::judge::crash_state::{Circumstances, Proof, Retry};
 use crate::judge::crash_test::only_reports;
 
-const REFUSAL_KIND: &str = "torn-write-refusal";
 const ERROR_CHARS: usize = 300;
 
 /// Why a trial or a recording has ended early.
@@ -204,7 +203,7 @@ impl Failure {
     pub(super) fn make_refusal(&mut self) {
         if let Proof::Exit { is_bug } = self.proof {
             self.proof = Proof::Refusal { is_bug };
-            self.rename(REFUSAL_KIND);
+            self.rename(TORN_WRITE_REFUSAL);
         }
     }
 }

@@ -24,7 +24,8 @@ pub struct Labels {
 pub(crate) type About = BTreeMap<String, String>;
 
 /// The label of a run in which a release check tests the baseline.
-pub(crate) const ON_BASELINE: (&str, &str) = ("Tested build", "the baseline, not that of the commit");
+pub(crate) const ON_BASELINE: (&str, &str) =
+    ("Tested build", "the baseline, not that of the commit, whose files are in target/");
 
 /// Parses `KEY=VALUE`.
 pub fn pair(text: &str) -> Result<(String, String), String> {
