@@ -128,7 +128,7 @@ fn texts_stay_within_the_limits_of_github() {
     expect![[r#"
         - … and 1332 more, see index.html
         - … and 1470 more, see index.html
-        - … and 21 more, see index.html"#]]
+        - … and 18 more, see index.html"#]]
     .assert_eq(&lines_with(&markdown, &["see index.html"]));
     let commands = annotations(&summary);
     let of = |level: &str| commands.lines().filter(|line| line.starts_with(level)).count();
