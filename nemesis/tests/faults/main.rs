@@ -279,6 +279,29 @@ async fn failed_restart_is_reported() {
 }
 
 #[tokio::test]
+async fn every_failed_wait_says_whether_the_process_is_the_one_that_had_answered() {
+    let scene = Scene::new().await;
+    let heal = || heal_everything(&*scene.cluster, &scene.host.sink);
+    assert_eq!(heal().await, [""; 0]);
+
+    scene.system().unready = Some(n(2));
+    for _ in 0..2 {
+        assert_eq!(heal().await, ["n2 did not come back: it was not restarted, and it is not ready"]);
+    }
+
+    // The faults that damage data start the process themselves.
+    scene.system().unready = None;
+    assert_eq!(heal().await, [""; 0]);
+    scene.processes.end(&n(2)).await.unwrap();
+    scene.processes.launch(&n(2)).await.unwrap();
+
+    scene.system().unready = Some(n(2));
+    for _ in 0..2 {
+        assert_eq!(heal().await, ["n2 did not come back: it is not ready"]);
+    }
+}
+
+#[tokio::test]
 async fn crash_is_unexpected_and_healed_at_the_end() {
     let mut scene = Scene::new().await;
     scene.crash(&n(2)).await;

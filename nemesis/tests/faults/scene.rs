@@ -78,6 +78,8 @@ pub(crate) struct Behaviour {
     pub(crate) exits_when_asked: usize,
     /// Whether a node answers only while all nodes run.
     pub(crate) needs_all: bool,
+    /// A node that fails its readiness check although it runs.
+    pub(crate) unready: Option<NodeId>,
     pub(crate) change_limit: Option<Duration>,
     /// Where all who wait for a node meet first.
     pub(crate) meeting: Option<Arc<tokio::sync::Barrier>>,
@@ -308,6 +310,9 @@ impl Cluster for FakeCluster {
         }
         if self.system().needs_all && (1..=NODES).any(|i| self.processes.identity(&n(i)).is_none()) {
             return Err(format!("{node} waits for the others"));
+        }
+        if self.system().unready.as_ref() == Some(node) {
+            return Err("it is not ready".to_owned());
         }
         if std::mem::take(&mut self.system().ends_late) {
             self.crash(node).await;

@@ -60,8 +60,10 @@ pub(super) struct NodeState {
     pub(super) tolerated: Option<[u64; 2]>,
     /// The tolerated parts of its logs: file, begin and end.
     pub(super) tolerated_logs: Vec<(PathBuf, Range<u64>)>,
-    /// Whether a fault has started it again, and it has not answered since.
+    /// Whether a fault has started it again or has waited for it in vain, and it has not answered since.
     pub(super) is_restarting: bool,
+    /// Whether its last process has ever been found ready.
+    was_ready: bool,
     pub(super) starts: u32,
     /// Held during a change of the process, so that a restart and a pause do not interfere.
     pub(super) lock: Arc<Mutex<()>>,
@@ -116,12 +118,14 @@ impl NodeState {
     }
 
     pub(super) fn set_starting(&mut self) {
+        self.was_ready = false;
         self.exposed_servers.clear();
         self.count_start_of_build();
         self.recent_output = self.log_lengths();
     }
 
     pub(super) fn set_ready(&mut self) {
+        self.was_ready = true;
         self.recent_output = self.log_lengths();
         if let Some(disk) = &self.disk {
             disk.usage.node_is_ready();
@@ -421,6 +425,11 @@ impl Processes {
     /// Sets whether a node was started again, and has not answered since.
     pub fn set_restarting(&self, node: &NodeId, is_restarting: bool) {
         self.modify(node, |state| state.is_restarting = is_restarting);
+    }
+
+    /// Whether the last process of a node has ever been found ready.
+    pub fn was_ready(&self, node: &NodeId) -> bool {
+        self.get(node, |state| state.was_ready).unwrap_or(false)
     }
 
     /// Notes that a node answers after a restart.

@@ -159,7 +159,7 @@ async fn start_and_wait(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity
 async fn start_once(cluster: &dyn Cluster, node: &NodeId) -> Result<Identity, FaultError> {
     let processes = cluster.processes();
     let identity = start(cluster, node).await?;
-    let was_up = !processes.restarting().contains(node) && !processes.is_external(node);
+    let was_up = processes.was_ready(node) && !processes.is_external(node);
     let is_alone = || lacks_others(cluster, node);
     let wait = || cluster.wait_ready(node, READY_LIMIT);
     let was_alone = is_alone();
