@@ -13,6 +13,7 @@ use checker::{RunOutcome, Verdict};
 use history::{History, RunEvent, RunInfo, RunPaths, ScheduledFault};
 use internal::executables;
 pub(crate) use internal::skip::is_available;
+use machine::guardian::spawn_in_own_session;
 use rustix::process::{Pid, Signal, kill_process};
 
 pub(crate) const SHAKEDOWN: &str = env!("CARGO_BIN_EXE_shakedown");
@@ -21,6 +22,13 @@ pub(crate) const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
 /// More than anything takes that a test waits for, also on an overloaded machine.
 const PATIENCE: Duration = Duration::from_secs(600);
+
+/// Runs a command to its end in a session of its own. Linux may share the CPUs among sessions, and each node has one. So a run
+/// starves in a session that it shares with other tests and the compiler.
+fn output_of(command: &mut Command) -> Output {
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    spawn_in_own_session(command).and_then(Child::wait_with_output).unwrap()
+}
 
 /// The output of a command, for messages of failed assertions.
 pub(crate) fn said(output: &Output) -> String {
@@ -185,7 +193,7 @@ impl Folder {
     pub(crate) fn output(&self, line: &str) -> Output {
         let words: Vec<String> = line.split(' ').map(|word| word.replace("$ROOT", ROOT)).collect();
         let is_patient = words[0] == "run" && !words.iter().any(|word| word == "--extend");
-        self.command("").args(words).args(is_patient.then_some("--extend=60s")).output().unwrap()
+        output_of(self.command("").args(words).args(is_patient.then_some("--extend=60s")))
     }
 
     /// The same for a command that must end with this code; see [`ended`].
@@ -200,7 +208,7 @@ impl Folder {
     pub(crate) fn bash(&self, code: i32, line: &str) -> String {
         let mut bash = Command::new("bash");
         bash.args(["-c", line, SHAKEDOWN]).current_dir(&self.0).env("PATH", search_path());
-        ended(code, &bash.output().unwrap())
+        ended(code, &output_of(&mut bash))
     }
 
     /// A command that is not started yet, with pipes for its output.
