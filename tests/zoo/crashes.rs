@@ -199,16 +199,33 @@ fn key_in_any_folder_that_the_description_names_is_watched() {
     assert_has(&journal.0.dir.verdict().reason, &["operators-key`", "{state}"]);
 }
 
+const EMPTYING_INIT: &str =
+    r#"init = ['sh', '-c', '( [ ! -s "$DATA/key" ] && echo $$ | tee "$DATA/key" ) > "$KEY"']"#;
+const NEEDS_KEY: &str = r#"[ ! -s "$2/key" ] || cmp -s "$2/key" "$KEY" || exit 7"#;
+
 #[test]
 fn init_that_refuses_and_empties_its_key_accuses_no_server() {
     let variables = "env = { KEY = '{state}/key', DATA = '{data}' }";
-    let init = r#"init = ['sh', '-c', '( [ ! -s "$DATA/key" ] && echo $$ | tee "$DATA/key" ) > "$KEY"']"#;
-    let Some(journal) = Journal::new("", &[variables, init]) else { return };
-    journal.build("server", r#"[ ! -s "$2/key" ] || cmp -s "$2/key" "$KEY" || exit 7"#, "");
+    let Some(journal) = Journal::new("", &[variables, EMPTYING_INIT]) else { return };
+    journal.build("server", NEEDS_KEY, "");
 
     let sweep = journal.sweep(3, FEW_STATES);
     assert_eq!(sweep.findings[0].standing, Standing::Doubt(Doubt::FirstStart));
     assert_has(&sweep.remarks.concat(), &["`{state}/key`"]);
+}
+
+#[test]
+fn log_of_the_job_is_no_file_of_the_set_up() {
+    // Through `init`, the log grows at the same moments as a key would change.
+    let variables = "env = { KEY = '{state}/key', DATA = '{data}', LOG = '{here}/job.log' }";
+    let init = EMPTYING_INIT.replace("'( [", r#"'echo $$ >> "$LOG"; ( ["#);
+    let Some(journal) = Journal::new("", &[variables, &init]) else { return };
+    journal.build("server", NEEDS_KEY, "");
+
+    for (log, doubt) in [("other.log", Doubt::Untested), ("job.log", Doubt::FirstStart)] {
+        journal.0.dir.bash(3, &format!("exec >>{log}; $0 {SWEEP} {FEW_STATES} >/dev/null; exit"));
+        assert_eq!(latest_sweep(&journal.0.dir).findings[0].standing, Standing::Doubt(doubt));
+    }
 }
 
 #[test]

@@ -43,9 +43,8 @@ impl RunCluster {
             found.extend(changed_files(&containers.shared_volumes(), since, &[]));
         }
 
-        // The output of shakedown may go to a file beside the description.
-        let open = procfs::open_files(rustix::process::getpid().as_raw_pid());
-        found.retain(|file| has_changed(file, since) && !open.iter().any(|(_, own)| own == file));
+        let outputs = outputs();
+        found.retain(|file| has_changed(file, since) && !outputs.contains(file));
         found.retain(|file| file.metadata().is_ok_and(|metadata| metadata.len() <= LARGEST_BYTES));
 
         for node in &self.nodes {
@@ -100,6 +99,16 @@ impl RunCluster {
         own.extend(self.jobs.iter().flat_map(|job| output(paths, &job.id)));
         own
     }
+}
+
+/// The files that shakedown has open, and the output of the programs that have started it. The log of a CI job may be in any of
+/// the searched places, and it grows at any time.
+fn outputs() -> BTreeSet<PathBuf> {
+    let parent = |pid: &i32| procfs::status(*pid).map(|status| status.ppid);
+    let ancestors = std::iter::successors(parent(&procfs::own_pid()), parent);
+
+    let of_ancestors = ancestors.flat_map(procfs::open_files).filter(|(number, _)| matches!(number, 1 | 2));
+    of_ancestors.chain(procfs::open_files(procfs::own_pid())).map(|(_, file)| file).collect()
 }
 
 fn small_text(file: &Path) -> Option<String> {
