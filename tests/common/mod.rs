@@ -25,7 +25,7 @@ const PATIENCE: Duration = Duration::from_secs(600);
 
 /// Runs a command to its end in a session of its own. Linux may share the CPUs among sessions, and each node has one. So a run
 /// starves in a session that it shares with other tests and the compiler.
-fn output_of(command: &mut Command) -> Output {
+pub(crate) fn output_of(command: &mut Command) -> Output {
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
     spawn_in_own_session(command).and_then(Child::wait_with_output).unwrap()
 }

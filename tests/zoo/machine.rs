@@ -10,7 +10,7 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 
 use serde_json::Value;
 
-use crate::common::{Folder, ROOT, SHAKEDOWN, ended, has, is_available, search_path};
+use crate::common::{Folder, ROOT, SHAKEDOWN, ended, has, is_available, output_of, search_path};
 
 /// An account that owns nothing.
 const ACCOUNT: u32 = 65_534;
@@ -205,7 +205,7 @@ impl Machine {
     #[track_caller]
     pub(crate) fn run(&self, code: i32, line: &str) -> String {
         println!("{:?} $ {line}", self.rights);
-        ended(code, &self.shakedown(line).output().unwrap())
+        ended(code, &output_of(&mut self.shakedown(line)))
     }
 
     /// The missing faults in `verdict.json` of the newest run. Its reason must name them too.
