@@ -173,6 +173,9 @@ impl Run<'_> {
 
     async fn test(&self, baseline: Baseline, stalls: &StallDetector) -> anyhow::Result<()> {
         let start = self.recorder.clock.now().into();
+
+        // The clock of a load runs from its creation on, so the search comes before that.
+        let roles_with_sites = self.find_sites().await?;
         let filled = self.fill().await?;
         let reach = Reach::observe(&self.cluster, self.plan);
         let load = Load::with_first_process(filled.next_process, self.plan, &self.cluster, self.recorder);
@@ -190,7 +193,7 @@ impl Run<'_> {
 
         let deadline = self.deadline(start, &load, filled);
         let ends = Ends::new(SoFar::for_extension(self.plan, self.paths), deadline, self.silence());
-        let ended = self.apply_load(&load, &reach, ends, &baseline, stalls).await?;
+        let ended = self.apply_load(&load, &reach, &roles_with_sites, ends, &baseline, stalls).await?;
         let used = self.heal(ended, &reach, &load, &baseline, stalls).await;
         scenario_client.close().await;
         load.responses.unusual(&self.plan.secrets()).into_iter().for_each(|one| self.sink.caveat(one));
@@ -329,6 +332,7 @@ impl Run<'_> {
         &self,
         load: &Arc<Load>,
         reach: &Arc<Reach>,
+        roles_with_sites: &[String],
         ends: Ends<'_>,
         baseline: &Baseline,
         stalls: &StallDetector,
@@ -348,8 +352,6 @@ impl Run<'_> {
         };
         let waits_for_file_steps =
             plan.has_cases() && plan.queue(Duration::ZERO)?.0.may_wait_for_file_steps();
-
-        let roles_with_sites = self.find_sites().await?;
 
         recorder.phase(RunPhase::Load).await;
         // The nemesis starts later, and its first fault may need to know the links with traffic.
@@ -396,7 +398,7 @@ impl Run<'_> {
         paced.inspect(|commands| extension.wait_for_executions(commands.pacing.clone(), &plan, test));
 
         let (queue, delay) = plan.queue(delay)?;
-        let queue = queue.with_sites(&roles_with_sites);
+        let queue = queue.with_sites(roles_with_sites);
         let (questions, mut asked) = mpsc::channel(1);
         let restart = plan.last_restart(Duration::ZERO).filter(|_| !reach.has_foreign_server());
         let of_load = QueueOfLoad { queue, begin, delay, restart, lack: extension.lack(), status, questions };
