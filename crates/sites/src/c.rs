@@ -1,9 +1,12 @@
 //! What the name of a function in C or C++ says about it.
 
+use std::borrow::Cow;
+use std::collections::HashMap;
+
 use cpp_demangle::{DemangleOptions, Symbol};
 
-use crate::Kind;
 use crate::routine::{Origin, Role, starts_with_any};
+use crate::{Kind, elf};
 
 /// The prefixes of jemalloc, mimalloc, tcmalloc and snmalloc.
 const ALLOCATORS: &[&str] =
@@ -52,7 +55,34 @@ const FILESYSTEM_METHODS: &[&str] = &[
     "create_hard_link", "create_symlink",
 ];
 
-pub(crate) fn role(symbol: &str) -> Role {
+/// How the symbols of the namespace `std` begin.
+const STANDARD_SYMBOLS: &[&str] = &["_ZSt", "_ZNSt", "_ZNKSt"];
+/// A function of `std` matters only as a lock, as a file call, or if it runs the server's code. Its symbol then has one of these.
+const STANDARD_WORDS: [&str; 6] = ["lock", "Lock", "file", "stream", "_M_run", "_M_invoke"];
+
+/// Demangling is most of the search in a C++ program, so a function shares it with its cold part.
+#[derive(Default)]
+pub(crate) struct Roles<'a> {
+    /// A linker puts the cold parts first.
+    of_cold_parts: HashMap<Cow<'a, str>, Role>,
+}
+
+impl<'a> Roles<'a> {
+    pub(crate) fn of(&mut self, symbol: &elf::Symbol<'a>) -> Role {
+        let name = symbol.base_name();
+        if symbol.is_cold() {
+            self.of_cold_parts.entry(name).or_insert_with_key(|name| role(name)).clone()
+        } else {
+            self.of_cold_parts.remove(&name).unwrap_or_else(|| role(&name))
+        }
+    }
+}
+
+fn role(symbol: &str) -> Role {
+    if starts_with_any(symbol, STANDARD_SYMBOLS) && !STANDARD_WORDS.iter().any(|word| symbol.contains(word)) {
+        return Role { origin: Origin::Runtime, ..Role::UNNAMED };
+    }
+
     let name = demangle(symbol);
     let call = call(&name);
 

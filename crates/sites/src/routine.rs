@@ -18,7 +18,7 @@ pub(crate) struct Routine {
 }
 
 /// What the name of a routine says about it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Role {
     pub(crate) name: Option<String>,
     pub(crate) origin: Origin,

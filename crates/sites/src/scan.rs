@@ -10,7 +10,7 @@ use iced_x86::{Instruction, Mnemonic, OpKind, Register};
 use crate::elf::{Pointer, Program};
 use crate::registers::{Registers, Value};
 use crate::routine::{Origin, Routine};
-use crate::{Function, Kind, Site, Sites, c, decode};
+use crate::{Function, IsWanted, Kind, NoSites, Site, Sites, c, decode};
 
 const INT3: u8 = 0xcc;
 /// The longest stub of a procedure linkage table.
@@ -35,7 +35,12 @@ struct Scanner<'a, 'file> {
     calls: HashMap<u64, Option<Kind>>,
 }
 
-pub(crate) fn sites(program: &Program, mut routines: Vec<Routine>, dialect: Dialect) -> Sites {
+pub(crate) fn sites(
+    program: &Program,
+    mut routines: Vec<Routine>,
+    dialect: Dialect,
+    is_wanted: IsWanted,
+) -> Result<Sites, NoSites> {
     routines.sort_by_key(|routine| routine.address);
     let calls = routines.iter().map(|routine| (routine.address, routine.role.call)).collect();
     let mut scanner = Scanner { program, dialect, calls };
@@ -43,6 +48,10 @@ pub(crate) fn sites(program: &Program, mut routines: Vec<Routine>, dialect: Dial
     let mut found = Sites::default();
     let mut scanned_end = 0;
     for routine in without_overlaps(&routines).filter(|routine| routine.role.origin != Origin::Runtime) {
+        if !is_wanted() {
+            return Err(NoSites::Unwanted);
+        }
+
         // The order of the sites also has to hold if segments map the file out of order, or twice.
         let Some((start, code)) = program.code(routine.address, routine.size) else { continue };
         let Ok(function) = u32::try_from(found.functions.len()) else { break };
@@ -64,7 +73,7 @@ pub(crate) fn sites(program: &Program, mut routines: Vec<Routine>, dialect: Dial
             found.functions.push(Function { name, is_own: routine.role.origin == Origin::Own });
         }
     }
-    found
+    Ok(found)
 }
 
 /// Routines that share bytes could disagree about where instructions begin.

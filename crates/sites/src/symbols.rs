@@ -6,15 +6,21 @@ use std::ops::Range;
 use crate::elf::{Program, Symbol};
 use crate::linked::LinkedRuntime;
 use crate::routine::{Origin, Role, Routine};
-use crate::{NoSites, c, rust, unwind};
+use crate::{IsWanted, NoSites, c, language, rust, unwind};
 
-pub(crate) fn routines(program: &Program) -> Result<Vec<Routine>, NoSites> {
+pub(crate) fn routines(program: &Program, is_wanted: IsWanted) -> Result<Vec<Routine>, NoSites> {
     let symbols = functions(&mut program.symbols());
-    let mut routines = if symbols.is_empty() { stripped(program) } else { named(program, &symbols) };
-    if routines.is_empty() {
+    let frames = if symbols.is_empty() { unwind::functions(program) } else { Vec::new() };
+    if symbols.is_empty() && frames.is_empty() {
         return Err(NoSites::NoFunctions);
     }
+    language::check(program, &symbols, &frames)?;
 
+    let mut routines = if symbols.is_empty() {
+        stripped(program, frames, is_wanted)?
+    } else {
+        named(program, &symbols, is_wanted)?
+    };
     if let Some(checked) = self_checked(program) {
         routines.retain(|routine| !checked.contains(&routine.address));
     }
@@ -30,30 +36,43 @@ fn functions<'a>(symbols: &mut dyn Iterator<Item = Symbol<'a>>) -> Vec<Symbol<'a
     functions
 }
 
-fn stripped(program: &Program) -> Vec<Routine> {
-    let exported = named(program, &functions(&mut program.dynamic_symbols()));
+fn stripped(
+    program: &Program,
+    frames: Vec<Range<u64>>,
+    is_wanted: IsWanted,
+) -> Result<Vec<Routine>, NoSites> {
+    let exported = named(program, &functions(&mut program.dynamic_symbols()), is_wanted)?;
     let mut roles: HashMap<_, _> =
         exported.into_iter().map(|routine| (routine.address, routine.role)).collect();
 
-    let routines = unwind::functions(program).into_iter().map(|addresses| {
+    let routines = frames.into_iter().map(|addresses| {
         let role = roles.remove(&addresses.start).unwrap_or(Role::UNNAMED);
         let size = addresses.end.saturating_sub(addresses.start);
         Routine { address: addresses.start, size, role: Role { has_entry: false, ..role } }
     });
-    routines.collect()
+    Ok(routines.collect())
 }
 
 /// One routine for each address.
-fn named<'a>(program: &Program<'a>, symbols: &[Symbol<'a>]) -> Vec<Routine> {
+fn named<'a>(
+    program: &Program<'a>,
+    symbols: &[Symbol<'a>],
+    is_wanted: IsWanted,
+) -> Result<Vec<Routine>, NoSites> {
     let rust_names = Vec::from_iter(symbols.iter().map(|symbol| rust::demangle(&symbol.text())));
     let crates = rust::Crates::new(program, rust_names.iter().flatten());
     let linked_runtime = LinkedRuntime::among(program, symbols);
 
+    let mut roles_in_c = c::Roles::default();
     let mut routines: Vec<Routine> = Vec::new();
     for (symbol, rust_name) in symbols.iter().zip(rust_names) {
+        if !is_wanted() {
+            return Err(NoSites::Unwanted);
+        }
+
         let mut role = match rust_name {
             Some(rust_name) => crates.role(rust_name),
-            None => foreign_role(symbol, &linked_runtime, crates.has_main()),
+            None => foreign_role(symbol, roles_in_c.of(symbol), &linked_runtime, crates.has_main()),
         };
 
         if symbol.is_cold() {
@@ -66,12 +85,16 @@ fn named<'a>(program: &Program<'a>, symbols: &[Symbol<'a>]) -> Vec<Routine> {
             _ => routines.push(Routine { address: symbol.address, size: symbol.size, role }),
         }
     }
-    routines
+    Ok(routines)
 }
 
 /// The role of a function in C or C++, which is a dependency in a Rust program.
-fn foreign_role(symbol: &Symbol, linked_runtime: &LinkedRuntime, is_rust_program: bool) -> Role {
-    let mut role = c::role(&symbol.base_name());
+fn foreign_role(
+    symbol: &Symbol,
+    mut role: Role,
+    linked_runtime: &LinkedRuntime,
+    is_rust_program: bool,
+) -> Role {
     if linked_runtime.contains(symbol) || (is_rust_program && symbol.name == b"main") {
         role.origin = Origin::Runtime;
     } else if is_rust_program && role.origin == Origin::Own {

@@ -1,5 +1,7 @@
 //! Tells a Go server's own packages from dependencies and from the standard library, by what `go version -m` prints.
 
+use gimli::{EndianSlice, LittleEndian, leb128};
+
 use crate::elf::{Program, tail, word};
 use crate::routine::Origin;
 
@@ -87,9 +89,9 @@ fn list<'a>(program: &Program<'a>) -> Option<&'a [u8]> {
 
 /// A string after its length in LEB128, and the rest.
 fn string(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let last = bytes.iter().take(4).position(|byte| byte & 0x80 == 0)?;
-    let length = bytes[..=last].iter().rfold(0, |length, byte| length << 7 | usize::from(byte & 0x7f));
-    bytes[last + 1..].split_at_checked(length)
+    let mut rest = EndianSlice::new(bytes, LittleEndian);
+    let length = leb128::read::unsigned(&mut rest).ok()?;
+    rest.slice().split_at_checked(usize::try_from(length).ok()?)
 }
 
 #[cfg(test)]
