@@ -44,7 +44,7 @@ use crate::procfs::{self, Identity};
 use crate::wait::Deadline;
 use state::{NodeState, State, follow};
 
-pub use self::sites::{NodePhase, Program, Reached, SiteUse, SiteWatch};
+pub use self::sites::{NodePhase, Program, Reached, SiteUse, SiteWatch, Tracing};
 pub use commands::RunningCommand;
 pub use excuses::Disturbance;
 pub use grace::Grace;

@@ -1,13 +1,14 @@
 //! The [sites] of the programs of nodes, and watches that arm them.
 
+mod search;
 mod visits;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 use history::NodeId;
-use sites::Sites;
+use sites::{NoSites, Sites};
 use tokio::sync::mpsc;
 
 use self::visits::Visits;
@@ -26,8 +27,23 @@ pub struct Program {
     pub name: String,
     pub sites: Sites,
     pub visits: parking_lot::Mutex<Visits>,
+    pub tracing: parking_lot::Mutex<Tracing>,
     /// The number by which the guardian knows its sites.
     list: usize,
+}
+
+/// What became of the breakpoints of a program, in any of its nodes.
+#[derive(Debug, Clone, Default)]
+pub struct Tracing {
+    pub was_armed: bool,
+    /// A clause on why it gets no more.
+    pub given_up: Option<String>,
+}
+
+impl Tracing {
+    pub fn was_refused_at_once(&self) -> bool {
+        self.given_up.is_some() && !self.was_armed
+    }
 }
 
 impl Program {
@@ -49,6 +65,9 @@ impl Program {
 pub(super) struct Programs {
     cache: Option<PathBuf>,
     of_files: HashMap<ProgramFile, Result<Arc<Program>, String>>,
+    /// Also those whose files were given up.
+    with_sites: Vec<Arc<Program>>,
+    interpreters: HashSet<ProgramFile>,
 }
 
 /// What a node knows of its present watch.
@@ -114,7 +133,7 @@ impl Processes {
             None => {
                 let (pid, file) = self.server_program(node)?;
                 if !programs.of_files.contains_key(&file) {
-                    let program = self.read_program(pid, file, &programs).await;
+                    let program = self.read_program(pid, file, &mut programs).await;
                     programs.of_files.insert(file, program);
                 }
                 self.modify(node, |state| state.program_file = Some(file));
@@ -150,7 +169,7 @@ impl Processes {
         &self,
         pid: i32,
         file: ProgramFile,
-        known: &Programs,
+        known: &mut Programs,
     ) -> Result<Arc<Program>, String> {
         let cache = known.cache.clone();
         let executable = PathBuf::from(format!("/proc/{pid}/exe"));
@@ -159,30 +178,38 @@ impl Processes {
         let title = procfs::program_name(pid);
         let name = title.split([' ', ':']).next().unwrap_or_default().to_owned();
 
-        let found = tokio::task::spawn_blocking(move || Sites::of_file(&executable, cache.as_deref())).await;
-        let found =
-            found.map_err(|error| error.to_string()).and_then(|sites| sites.map_err(|why| why.to_string()));
+        let found = search::search(executable, cache).await;
+        if let Err(NoSites::Interpreter(_)) = found {
+            known.interpreters.insert(file);
+        }
         let sites = limited(found.map_err(|why| format!("`{}` has no sites: {why}", name.escape_debug()))?);
 
         // The sites of one program must never be written into another.
         if ProgramFile::of_process(pid).ok() != Some(file) {
             return Err("its server has ended while its program was read".to_owned());
         }
-        if let Some(copy) = known.of_files.values().flatten().find(|program| program.sites == sites) {
+        if let Some(copy) = known.with_sites.iter().find(|program| program.sites == sites) {
             return Ok(copy.clone());
         }
 
         let bytes = sites.sites.iter().map(|site| (site.offset, site.byte)).collect();
         let list = self.guardian.list_sites(bytes).await.map_err(|error| error.to_string())?;
-        Ok(Arc::new(Program { name, sites, visits: parking_lot::Mutex::default(), list }))
+        let program =
+            Arc::new(Program { name, sites, visits: <_>::default(), tracing: <_>::default(), list });
+        known.with_sites.push(program.clone());
+        Ok(program)
     }
 
     /// The programs with sites that nodes have run.
     pub async fn programs(&self) -> Vec<Arc<Program>> {
-        let mut all = Vec::from_iter(self.programs.lock().await.of_files.values().flatten().cloned());
-        all.sort_by_key(|program| program.list);
-        all.dedup_by_key(|program| program.list);
-        all
+        self.programs.lock().await.with_sites.clone()
+    }
+
+    /// Whether the search for sites has found the server of a node to be an interpreter.
+    pub async fn is_interpreted(&self, node: &NodeId) -> bool {
+        let file = self.get(node, |state| state.program_file).ok().flatten();
+        let programs = self.programs.lock().await;
+        file.is_some_and(|file| programs.interpreters.contains(&file))
     }
 
     /// # Errors
@@ -226,6 +253,8 @@ impl Processes {
 
 impl SiteWatch {
     fn arming(&self, watched: Vec<usize>, holding: Vec<usize>) -> Arming {
+        self.program.tracing.lock().was_armed |= watched.len() + holding.len() > 0;
+
         let round = self.processes.get(&self.node, |state| Some(state.watcher.as_ref()?.round));
         let round = round.ok().flatten().unwrap_or_default();
         Arming { file: self.file, list: self.program.list, round, watched, holding }
@@ -245,6 +274,7 @@ impl SiteWatch {
     }
 
     async fn give_up(&self, reason: String) -> String {
+        self.program.tracing.lock().given_up.get_or_insert_with(|| reason.clone());
         self.processes.programs.lock().await.of_files.insert(self.file, Err(reason.clone()));
         reason
     }
