@@ -1,6 +1,8 @@
 //! Files without sites, and the cache.
 
-use std::fs;
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
 
 use sites::{NoSites, Sites};
 
@@ -61,6 +63,53 @@ fn cache_keeps_a_sound_entry_and_replaces_a_damaged_one() {
         assert_found();
         assert_eq!(fs::read_to_string(&entry).unwrap(), text);
     }
+}
+
+#[test]
+fn cache_removes_the_entries_that_were_used_least_recently() {
+    const ENTRY_BYTES: u64 = 100 << 20;
+
+    let Some(built) = Built::new("gcc -std=c2x", "server.c") else { return };
+    let Some(other) = Built::new("gcc -std=c2x -O2", "server.c") else { return };
+    let cache = built.folder.path().join("cache");
+    let date = |path: &Path, seconds| {
+        File::open(path).unwrap().set_modified(UNIX_EPOCH + Duration::from_secs(seconds)).unwrap();
+    };
+
+    Sites::of_file(&built.path, Some(&cache)).unwrap();
+    let used = fs::read_dir(&cache).unwrap().next().unwrap().unwrap().path();
+    date(&used, 0);
+
+    let names = ["notes", "a-2.sites", "b-3.sites", "c-3.sites"];
+    for (seconds, name) in (1..).zip(names) {
+        File::create(cache.join(name)).unwrap().set_len(ENTRY_BYTES).unwrap();
+        date(&cache.join(name), seconds);
+    }
+
+    Sites::of_file(&built.path, Some(&cache)).unwrap();
+    Sites::of_file(&other.path, Some(&cache)).unwrap();
+    assert_eq!(names.map(|name| cache.join(name).exists()), [true, false, true, true]);
+    assert!(used.exists());
+}
+
+#[test]
+fn search_ends_when_its_result_is_not_wanted_and_caches_nothing() {
+    for command in ["gcc -std=c2x", "gcc -std=c2x -s"] {
+        let Some(built) = Built::new(command, "server.c") else { return };
+        let cache = built.folder.path().join("cache");
+
+        assert_eq!(Sites::of_file_while(&built.path, Some(&cache), &|| false), Err(NoSites::Unwanted));
+        assert!(!cache.exists());
+    }
+}
+
+#[test]
+fn program_with_more_debug_data_than_memory_has_sites() {
+    let Some(built) = Built::new("gcc -std=c2x", "server.c") else { return };
+    let sites = built.sites();
+
+    File::options().write(true).open(&built.path).unwrap().set_len(64 << 30).unwrap();
+    assert_eq!(Sites::of_file(&built.path, None), Ok(sites));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The sites that each compiler leaves, with and without symbols.
 
 use sites::Kind::{Atomic, Channel, Entry, File, Lock};
+use sites::{NoSites, Sites};
 
 use crate::built::{Built, kinds, names};
 
@@ -69,5 +70,37 @@ fn go_has_the_same_sites_without_symbols() {
 
         assert_eq!(names(&sites), ["main.(*store).put", "main.main"], "{options}");
         assert_eq!(kinds(&sites, "main.(*store).put"), [Entry, Atomic, Channel, File], "{options}");
+    }
+}
+
+#[test]
+fn stripped_programs_need_no_signature_of_their_compiler() {
+    let builds = [
+        ("gcc -std=c2x -O2 -s", "server.c"),
+        ("gcc -std=c2x -O2 -s -static", "server.c"),
+        ("g++ -std=c++17 -O2 -s -pthread", "server.cpp"),
+        ("rustc --edition=2024 -O -Cstrip=symbols", "server.rs"),
+    ];
+    for (command, source) in builds {
+        let Some(built) = Built::new(command, source) else { return };
+        let mut bytes = built.bytes();
+
+        let name = memchr::memmem::rfind(&bytes, b".comment\0").unwrap();
+        bytes[name] = b'_';
+        assert_eq!(Sites::find(&bytes), Ok(built.sites()), "{command}");
+    }
+}
+
+#[test]
+fn runtime_in_c_does_not_give_another_language_sites() {
+    for (options, reason) in [
+        ("-DTABLES", NoSites::UnknownLanguage),
+        ("-DTABLES -s", NoSites::UnknownLanguage),
+        ("-DNAMES", NoSites::UnknownLanguage),
+        ("-DSOURCE", NoSites::UnknownLanguage),
+        ("-Dput=caml_program -s -rdynamic", NoSites::OtherLanguage("OCaml")),
+    ] {
+        let Some(built) = Built::new(&format!("gcc -std=c2x -O2 {options}"), "other.c") else { return };
+        assert_eq!(Sites::find(&built.bytes()), Err(reason), "{options}");
     }
 }
