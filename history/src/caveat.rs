@@ -92,6 +92,22 @@ pub enum Caveat {
         /// The line, shortened. Further lines have its exceptions and its first frame.
         text: String,
     },
+    /// A line shows that a process which has ended had a bug: it has a panic, a failed assertion, a memory fault, a fatal error of the
+    /// runtime or the allocator, or a finding of a sanitizer. It is found when a run is judged.
+    Confirmation {
+        /// The time of the exit, or of the line that reports the death of a child.
+        time: Nanos,
+        /// The name of the node.
+        node: NodeId,
+        /// The log.
+        file: String,
+        /// The line number, counted from 1.
+        line: u64,
+        /// The line, shortened.
+        text: String,
+    },
+    /// A node was traced for sites.
+    Traced(TracedPeriod),
     /// A log has a failure that is no [forbidden line](crate::RunEvent::ForbiddenLog), or whose meaning depends on the faults.
     Logged {
         /// The name of the node.
@@ -276,10 +292,35 @@ pub struct ServerExit {
     /// When another process listened in their place, unless the node was restarted or the run ended before.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced: Option<Nanos>,
-    /// Whether a fault had just hit the node, its links or a role that it needs.
-    pub follows_fault: bool,
+    /// Whether a fault would have excused an error status of the node's command at that time.
+    pub is_tolerated: bool,
     /// Whether the node has `restart = "always"`.
     pub always_restarts: bool,
+}
+
+/// The time of a [`Caveat::Traced`]. It concerns one start of the node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TracedPeriod {
+    /// The name of the node.
+    pub node: NodeId,
+    /// When sites were armed.
+    pub from: Nanos,
+    /// Shortly after they were disarmed, or the exit of the node.
+    pub to: Nanos,
+    /// Set if the node failed to start with breakpoints, and further starts have shown why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub control: Option<StartControl>,
+}
+
+/// Why a start with breakpoints has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum StartControl {
+    /// Directly after a start that served, the node fails with the breakpoints and starts without them.
+    Breakpoints,
+    /// It followed a kill at a site. After a start that served, the node starts with the same breakpoints.
+    InterruptedStart,
 }
 
 /// What the lines of [`Caveat::Logged`] say.
@@ -291,6 +332,8 @@ pub enum LineSort {
     DuringFault,
     /// A child process died of `SIGABRT`, which its manager may have sent.
     Abort,
+    /// The same after its manager had logged a timeout.
+    AbortAfterTimeout,
     /// They begin a panic that the description neither forbids nor allows.
     Panic,
     /// They would be a failure, but have a string of `allowed_log`.

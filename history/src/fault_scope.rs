@@ -34,6 +34,9 @@ pub struct RunEntry {
     /// of its main process, and a launch script may have obeyed the signal.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignored_stop_signal: bool,
+    /// Marks an exit that was not requested, of a node that was traced for sites then or just before.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_traced: bool,
     /// For a start: the time of the node's last call of `sync` or `syncfs` from before which a power failure has undone changes.
     /// A real disk would have kept them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -90,6 +93,7 @@ impl RunEntry {
             is_restarted: false,
             failed_at: None,
             ignored_stop_signal: false,
+            was_traced: false,
             undone_sync: None,
             build: None,
             explains_failures: false,

@@ -53,7 +53,7 @@ pub mod timeline;
 mod unreadable;
 pub mod values;
 
-pub use caveat::{Caveat, LineSort, MissingFault, ServerExit};
+pub use caveat::{Caveat, LineSort, MissingFault, ServerExit, StartControl, TracedPeriod};
 pub use columns::Operations;
 pub use declined::Declined;
 pub use event::{Event, EventKind, Header, NodeId, Process};

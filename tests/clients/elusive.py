@@ -4,6 +4,7 @@ import ctypes
 import json
 import os
 import resource
+import signal
 import socketserver
 import subprocess
 import sys
@@ -123,6 +124,12 @@ class Server(socketserver.ThreadingTCPServer):
 
 if "supervised" in SWITCHES:
     supervise()
+if "exits-after-pause" in SWITCHES and not Path(DATA, "started").exists():
+    Path(DATA, "started").touch()
+    signal.signal(signal.SIGCONT, lambda *_: os._exit(1))
+if "worker-fails-assertion" in SWITCHES:
+    lines = b"kv: kv.c:7: put: Assertion `index' failed.\nworker 7 was sent SIGABRT\n"
+    signal.signal(signal.SIGCONT, lambda *_: os.write(sys.stderr.fileno(), lines))
 if "clockless-helper" in SWITCHES:
     start_helper_without_clock()
 if "reads-time" in SWITCHES:

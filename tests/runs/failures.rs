@@ -160,7 +160,7 @@ impl Files {
             Source::Abort => {
                 // A fault excuses the second occurrence.
                 let lines = [(time, 1), (self.time_of(|event| event["phase"] == "effect").unwrap(), 2)];
-                let abort = json!({"kind": "logged", "node": node, "file": "log", "sort": "abort", "text": "SIGABRT", "lines": lines});
+                let abort = json!({"kind": "logged", "node": node, "file": "log", "sort": "abort-after-timeout", "text": "SIGABRT", "lines": lines});
                 push(&mut self.run["caveats"], abort);
             }
             // One that follows a known panic at once is that panic's.

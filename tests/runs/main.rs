@@ -17,6 +17,7 @@ mod ci_job_secrets;
 mod client_test;
 mod clock;
 mod commands;
+mod ends;
 mod events;
 mod examples;
 mod failures;

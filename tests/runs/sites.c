@@ -3,6 +3,8 @@
 // It aborts if tracing has changed its behaviour: after a child that died, and at an orderly stop while it is traced.
 //   strict  also aborts if a wait is interrupted, which only a pause may cause
 //   fragile a start crashes once after an interrupted one, and its handler writes to the log
+//   stumbles a start exits once after an interrupted one, without a sign of a bug
+//   guarded a start fails while it is traced, as one that checks its code does
 //   race    a write removes the old value and stores the new one under two locks, so a read between them finds nothing
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -112,11 +114,16 @@ static void on_crash(int number) {
 }
 
 // The system calls are no sites, so no kill comes between them.
+static int follows_interruption(const char *data) {
+    require(chdir(data) == 0, "no data");
+    if (syscall(SYS_rmdir, "starting") == 0) return 1;
+    syscall(SYS_mkdir, "starting", 0755);
+    return 0;
+}
+
 static void crash_after_interruption(const char *data) {
     signal(SIGSEGV, on_crash);
-    require(chdir(data) == 0, "no data");
-    if (syscall(SYS_rmdir, "starting") == 0) raise(SIGSEGV);
-    syscall(SYS_mkdir, "starting", 0755);
+    if (follows_interruption(data)) raise(SIGSEGV);
 }
 
 static int is_traced(void) {
@@ -129,6 +136,8 @@ int main(int count, char **arguments) {
     const char *option = count > 3 ? arguments[3] : "";
     has_race = !strcmp(option, "race");
     if (!strcmp(option, "fragile")) crash_after_interruption(arguments[2]);
+    if (!strcmp(option, "stumbles") && follows_interruption(arguments[2])) syscall(SYS_exit_group, 1);
+    if (!strcmp(option, "guarded") && is_traced()) syscall(SYS_exit_group, 1);
     recover(arguments[2]);
     syscall(SYS_rmdir, "starting");
 

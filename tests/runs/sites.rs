@@ -129,3 +129,26 @@ fn walk_does_not_kill_a_server_in_the_handler_of_its_crash() {
     assert_has(&dir.read("store/latest/verdict.json"), &["crashed"]);
     assert!(hits(&dir).iter().all(|hit| !hit.contains("on_crash")), "{:?}", hits(&dir));
 }
+
+/// The reason of the verdict on a walk through the starts.
+fn walk_starts(code: i32, switch: &str) -> Option<String> {
+    let dir = store(switch)?;
+    dir.run(0, &format!("{RUN} --faults kill --time-limit 2s --extend 60s"));
+
+    dir.rerun_with(code, 3000, &[fault("kill@code", "start-walk", 200, 2500)]);
+    Some(dir.verdict().reason)
+}
+
+#[test]
+#[ignore = "part of `cargo xtask ci`"]
+fn walk_ends_if_the_server_starts_only_without_breakpoints() {
+    let Some(reason) = walk_starts(0, "guarded") else { return };
+    assert_has(&reason, &["The walk ended early: n1 failed to start with breakpoints"]);
+}
+
+#[test]
+#[ignore = "part of `cargo xtask ci`"]
+fn start_that_fails_once_after_an_interrupted_one_is_a_crash() {
+    let Some(reason) = walk_starts(1, "stumbles") else { return };
+    assert_has(&reason, &["Node n1 crashed with exit status 1"]);
+}

@@ -5,6 +5,7 @@
 mod after_heal;
 mod assertions;
 pub(crate) mod check_progress;
+mod children;
 mod command_end;
 mod commands;
 pub(crate) mod crash_state;
@@ -169,7 +170,10 @@ impl Unrecorded {
             }
         }
         for caveat in caveats {
-            if let Caveat::JobFailed { text, .. } | Caveat::LastWords { text, .. } = caveat {
+            if let Caveat::JobFailed { text, .. }
+            | Caveat::LastWords { text, .. }
+            | Caveat::Confirmation { text, .. } = caveat
+            {
                 clean(text);
             }
         }
@@ -234,6 +238,7 @@ fn load(
     }
 
     caveats.extend(crashes::last_words(paths, &events, &history));
+    children::explain(paths, &events, &mut caveats);
     unrecorded.remove_secrets(&mut events, &mut caveats);
     let excused = excused_exits(&entries);
     caveats.extend(excused.map(|exits| Caveat::Remark { detail: format!("`restart` excused {exits}.") }));

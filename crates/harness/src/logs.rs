@@ -5,6 +5,7 @@
 pub(crate) mod aborts;
 pub(crate) mod arrivals;
 pub(crate) mod cause;
+pub(crate) mod confirmation;
 pub(crate) mod crash_lines;
 pub(crate) mod entry;
 mod escapes;
@@ -104,7 +105,7 @@ pub(crate) fn last_lines(log: &Path, wanted: Range<usize>) -> (usize, Vec<String
     (skipped, lines.iter().map(|line| shown(line)).collect())
 }
 
-fn last_whole_lines(log: &Path, wanted: Range<usize>) -> (usize, Vec<String>) {
+pub(crate) fn last_whole_lines(log: &Path, wanted: Range<usize>) -> (usize, Vec<String>) {
     let Ok(mut input) = File::open(log).map(BufReader::new) else { return (0, Vec::new()) };
 
     // Each block with the number of lines before it.

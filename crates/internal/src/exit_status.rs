@@ -5,7 +5,9 @@
 /// What precedes an exit code.
 pub const CODE_PREFIX: &str = "exit status ";
 
+const SIGBUS: i32 = 7;
 const SIGKILL: i32 = 9;
+const SIGSEGV: i32 = 11;
 
 /// The code with which a process has exited; `None` if a signal ended it.
 pub fn code(status: &str) -> Option<i32> {
@@ -14,8 +16,6 @@ pub fn code(status: &str) -> Option<i32> {
 
 /// The signal that has ended a server, if the exit code of its launch script stands for one.
 pub fn signal_behind(code: i32) -> Option<i32> {
-    const SIGSEGV: i32 = 11;
-
     match code {
         // A shell exits with 128 + n when the standard signal n has ended its command, and so does Java.
         129..=159 => Some(code - 128),
@@ -27,6 +27,12 @@ pub fn signal_behind(code: i32) -> Option<i32> {
 /// Whether `SIGKILL` has ended the server.
 pub fn is_kill(status: &str) -> bool {
     status == format!("signal {SIGKILL}") || code(status).and_then(signal_behind) == Some(SIGKILL)
+}
+
+/// Whether `SIGSEGV` or `SIGBUS` has ended the server.
+pub fn is_memory_fault(status: &str) -> bool {
+    let behind = code(status).and_then(signal_behind);
+    [SIGSEGV, SIGBUS].into_iter().any(|signal| behind == Some(signal) || status == format!("signal {signal}"))
 }
 
 /// Whether the program has ended itself with an error.

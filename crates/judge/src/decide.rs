@@ -81,6 +81,7 @@ impl<'a> Case<'a> {
         all.extend(seen::servers::all(evidence));
         all.extend(seen::samples::all(evidence));
         all.extend(seen::examination::all(evidence));
+        seen::tracing::mark(&mut all, evidence, timeline);
 
         let losses = UndoneSync::all(evidence.entries);
         let marked =

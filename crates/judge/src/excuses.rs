@@ -35,10 +35,29 @@ pub struct Row {
 }
 
 /// What a node does by itself.
-const OF_NODES: &[Sign] = &[Exit, HiddenExit, FailedRestart, ForbiddenLine, ChildCrash, ChildAbort, Panic];
+const OF_NODES: &[Sign] =
+    &[Exit, HiddenExit, FailedRestart, ForbiddenLine, ChildCrash, ChildAbort, ChildTimeout, Panic];
 /// What is not served. None of these is a wrong answer.
 const UNSERVED: &[Sign] =
     &[Outage, PartialOutage, Silence, Refusal, MissingMember, FailedMigration, RefusedFunction];
+
+/// How a process ends by itself.
+const ENDS: &[Sign] = &[Exit, HiddenExit, ChildCrash, ChildAbort, ChildTimeout];
+/// What can follow from that.
+const AFTER_ENDS: &[Sign] = &[
+    Exit,
+    FailedRestart,
+    ForbiddenLine,
+    Outage,
+    PartialOutage,
+    Silence,
+    Refusal,
+    MissingMember,
+    UnansweredChange,
+    FailedReplica,
+    WrongResult,
+    FailedTest,
+];
 
 /// What a crash state can show.
 const OF_STATES: &[Sign] =
@@ -80,7 +99,7 @@ pub const TABLE: &[Row] = &[
     row(Fact::RestartPolicy, &[HiddenExit], Covers::Itself, Excused(Excuse::Restart),
         "a node with `restart = \"always\"`, at any time"),
     row(Fact::RecentFault, &[HiddenExit], Covers::Itself, Excused(Excuse::Fault),
-        "any other node, during a fault of itself, its links or a role that it needs, and shortly after it"),
+        "while an error status would be excused: by `restart`, the long outage, or a fault that the node need not survive"),
     row(Fact::StopSignal, &[Exit], Covers::Itself, Excused(Excuse::StopSignal),
         "status 1 of the process that got the stop signal"),
     row(Fact::LongOutage, &[Exit, FailedTest], Covers::Itself, Excused(Excuse::LongOutage),
@@ -89,10 +108,10 @@ pub const TABLE: &[Row] = &[
         "the node of a fault that it need not survive, until 5 s after the heal; its refusals until its restart"),
     row(Fact::NeededNode, &[Outage, PartialOutage], Covers::Itself, Excused(Excuse::Fault),
         "the system, until such nodes are restarted, if the others have no quorum without them, or do not serve while they are down"),
-    row(Fact::Delay, &[ChildAbort], Covers::ItsNodes, Excused(Excuse::Watchdog),
-        "all nodes that a fault has not ended, during it and for 35 s, or until they get holds at sites; the same after a stall of the machine"),
-    row(Fact::DelayBeforeHolds, &[ChildAbort], Covers::ItsNodes, Doubted(Doubt::Watchdog),
-        "the rest of those 35 s, for a node that has got holds at sites"),
+    row(Fact::Delay, &[ChildTimeout], Covers::ItsNodes, Excused(Excuse::Watchdog),
+        "an abort whose manager has logged a timeout: on all nodes that a fault has not ended, during it and for 35 s, or until they get holds at sites; the same after a stall of the machine"),
+    row(Fact::Breakpoints, OF_NODES, Covers::ItsNodes, Excused(Excuse::Breakpoints),
+        "a start in the walk, if the node [starts only without breakpoints](../design/sites.md#a-process-that-ends-while-it-is-traced)"),
     row(Fact::DamagedData, &[BrokenInvariant], Covers::Itself, Excused(Excuse::DamagedData),
         "conflicts of terms after `damage` or `bit-flip`; forgotten terms, votes and entries in the traces of such a run"),
 
@@ -188,7 +207,15 @@ pub const TABLE: &[Row] = &[
     row(Fact::Unconfirmed, &[FailedTest], Covers::Itself, Doubted(Doubt::Unconfirmed),
         "any other execution in that time, and one that shakedown ended early"),
 
-    // A limit of the simulated disk. It comes last, so that it takes no excuse away.
+    // Limits of shakedown's own means. They come last, so that they take no excuse away.
+    row(Fact::Traced, ENDS, Covers::Itself, Doubted(Doubt::Traced),
+        "a process that was traced for sites, unless [something confirms the crash](../design/sites.md#a-process-that-ends-while-it-is-traced)"),
+    row(Fact::AfterTracedEnd, AFTER_ENDS, Covers::Itself, Doubted(Doubt::Traced),
+        "what follows from that until the node is started again; of replicas only a stuck one, and of results only missed limits of availability"),
+    row(Fact::Delay, &[ChildAbort], Covers::ItsNodes, Doubted(Doubt::Watchdog),
+        "an abort without a logged timeout or a sign of a bug, where a timeout would excuse it"),
+    row(Fact::DelayBeforeHolds, &[ChildAbort, ChildTimeout], Covers::ItsNodes, Doubted(Doubt::Watchdog),
+        "the rest of those 35 s, for a node that has got holds at sites"),
     row(Fact::UnseenSync, OF_LOSSES, Covers::Itself, Doubted(Doubt::UnseenSync),
         "after a power failure has undone changes from before a `sync` or `syncfs`: [what that loss can cause](../design/disks.md#sync-and-syncfs)"),
 ];

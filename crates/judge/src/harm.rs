@@ -82,12 +82,19 @@ impl<'a> Harms<'a> {
             }
         }
 
-        let Judged { seen, anomaly, .. } = self.0.iter().find(|harm| harm.overlaps(needs))?.failure;
-        Some(Lack::Blocked {
-            by: seen.symptom.kind.clone(),
-            node: seen.node.clone(),
-            anomaly: anomaly.clone(),
-        })
+        self.0.iter().find(|harm| harm.overlaps(needs)).map(Harm::lack)
+    }
+
+    /// The failure that had taken a node away at a time, if it is a violation or tracing may have caused it.
+    pub(crate) fn lost_node(&self, time: Nanos) -> Option<Lack> {
+        let counts = |harm: &&Harm<'_>| {
+            matches!(harm.failure.standing, Standing::Violation | Standing::Doubt(Doubt::Traced))
+        };
+        self.0
+            .iter()
+            .filter(counts)
+            .find(|harm| harm.overlaps(Needs::Processes(Span::at(time))))
+            .map(Harm::lack)
     }
 
     /// The same for a requirement that has had several chances until an `end`, each at one moment. A failure has to overlap most of them.
@@ -162,6 +169,7 @@ impl<'a> Harm<'a> {
             | Sign::ChangedSample
             | Sign::ChildCrash
             | Sign::ChildAbort
+            | Sign::ChildTimeout
             | Sign::Panic
             | Sign::Refusal
             | Sign::MissingMember
@@ -174,6 +182,11 @@ impl<'a> Harm<'a> {
             | Sign::FailedMigration
             | Sign::RefusedFunction => None,
         }
+    }
+
+    fn lack(&self) -> Lack {
+        let Judged { seen, anomaly, .. } = self.failure;
+        Lack::Blocked { by: seen.symptom.kind.clone(), node: seen.node.clone(), anomaly: anomaly.clone() }
     }
 
     fn overlaps(&self, needs: Needs<'_>) -> bool {

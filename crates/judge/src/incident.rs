@@ -39,6 +39,8 @@ pub enum Excuse {
     StopSignal,
     #[strum(to_string = "a watchdog may have aborted a worker that a fault delayed")]
     Watchdog,
+    #[strum(to_string = "the server starts only without breakpoints")]
+    Breakpoints,
     /// Only stored verdicts have it.
     #[strum(to_string = "`forbidden_log` does not name the line")]
     NotForbidden,
@@ -106,6 +108,8 @@ pub enum Doubt {
     Panic,
     #[strum(to_string = "a watchdog may have aborted a worker that an earlier fault had made late")]
     Watchdog,
+    #[strum(to_string = "tracing for sites may be the cause")]
+    Traced,
 }
 
 impl Doubt {
@@ -124,7 +128,8 @@ impl Doubt {
             | Self::FirstStart
             | Self::UnseenSync
             | Self::Panic
-            | Self::Watchdog => true,
+            | Self::Watchdog
+            | Self::Traced => true,
             Self::NotStarted | Self::Undecided | Self::Untested | Self::Starved => false,
         }
     }

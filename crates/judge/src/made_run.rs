@@ -157,7 +157,7 @@ impl Run {
                 time,
                 node: node.clone(),
                 replaced: Some(time + Nanos::from_millis(50)),
-                follows_fault: false,
+                is_tolerated: false,
                 always_restarts: false,
             })),
             Sign::ChangedSample => {
@@ -177,6 +177,9 @@ impl Run {
                 });
             }
             Sign::ChildAbort => self.caveats.push(logged(LineSort::Abort, format!("assert in the {word}"))),
+            Sign::ChildTimeout => {
+                self.caveats.push(logged(LineSort::AbortAfterTimeout, format!("late in the {word}")));
+            }
             Sign::Panic => self.caveats.push(logged(LineSort::Panic, format!("panic: no {word}"))),
             Sign::Outage => self.events.push(event(millis, "not-recovered", json!({"limit": 100_000_000}))),
             Sign::PartialOutage => {

@@ -5,7 +5,7 @@ use checker::symptom::LOG_SAYS;
 use checker::text::{Precision, grouped};
 use checker::verdict::LOSSES;
 use checker::{Anomaly, RunOutcome, Verdict};
-use history::{History, Note, RunEvent, Topic};
+use history::{History, Note, RunEvent, StartControl, Topic};
 use internal::lists::distinct;
 
 use crate::caveats::Caveats;
@@ -13,7 +13,7 @@ use crate::coverage::without_effect;
 use crate::decision::Cause;
 use crate::entries::interrupted;
 use crate::incident::{Excuse, Standing};
-use crate::seen::{Judged, Proof};
+use crate::seen::{Judged, Proof, tracing};
 use crate::{Evidence, Sign};
 
 /// 25 nodes that each pass a message on to all others, which acknowledge it, need 1,200.
@@ -39,8 +39,19 @@ pub(crate) fn all(evidence: &Evidence<'_>, verdict: &Verdict, cause: &Cause, jud
     remarks
         .extend(flood.filter(|_| verdict.outcome != RunOutcome::Valid).map(|text| Topic::Remark.note(text)));
     remarks.extend(caveats.notes());
+    remarks.extend(ended_walk(evidence).map(|text| Topic::Remark.note(text)));
     remarks.extend(excused(judged).into_iter().map(|text| Topic::Remark.note(text)));
     remarks
+}
+
+fn ended_walk(evidence: &Evidence<'_>) -> Option<String> {
+    let period =
+        tracing::periods(evidence.caveats).find(|one| one.control == Some(StartControl::Breakpoints))?;
+    Some(format!(
+        "The walk ended early: {} failed to start with breakpoints, and started without them. A server that checks its own \
+         code does that.",
+        period.node
+    ))
 }
 
 /// Sentences on the excused failures that the user would not expect.

@@ -17,7 +17,7 @@ use crate::failure::Failure;
 use crate::text::plural;
 
 /// The format of `run.json`.
-pub const SCHEMA: u32 = 2;
+pub const SCHEMA: u32 = 3;
 
 /// The folders of a node whose files are its data. With a simulated disk they are in `disk`.
 pub const DATA_FOLDERS: [&str; 2] = ["data", "disk"];

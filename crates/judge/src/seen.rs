@@ -5,6 +5,7 @@ pub(crate) mod examination;
 pub(crate) mod processes;
 pub(crate) mod samples;
 pub(crate) mod servers;
+pub(crate) mod tracing;
 pub mod unseen_sync;
 pub(crate) mod upgrade;
 
@@ -28,10 +29,12 @@ pub enum Sign {
     /// A node has exited at its start from a crash state, without a signal or a forbidden line.
     RefusedStart,
     ForbiddenLine,
-    /// A child process has died of a memory or arithmetic error, and its node went on.
+    /// A child process has died of a signal that no manager has sent, and its node went on.
     ChildCrash,
     /// The same with `SIGABRT`, which its manager may have sent.
     ChildAbort,
+    /// The same after its manager had logged a timeout.
+    ChildTimeout,
     /// A line begins a panic that the description neither forbids nor allows.
     Panic,
     /// The system did not serve although no fault was active.
@@ -77,6 +80,7 @@ impl Sign {
             | Self::ForbiddenLine
             | Self::ChildCrash
             | Self::ChildAbort
+            | Self::ChildTimeout
             | Self::Outage
             | Self::PartialOutage
             | Self::Silence

@@ -8,6 +8,7 @@ use checker::glossary;
 use history::{Caveat, MissingFault, Nanos, NodeId, Outcome};
 use serde_json::json;
 
+use crate::Sign;
 use crate::made_run::{Run, event, exit, kill, replica};
 
 fn runs_without_a_violation() -> Vec<Run> {
@@ -20,8 +21,16 @@ fn runs_without_a_violation() -> Vec<Run> {
     let interrupt = |millis| event(millis, "interrupted", json!({}));
     let many_reads = |run: &mut Run| run.required.functions = vec![("read", 200)];
 
+    let mut traced_exit = exit(6000);
+    traced_exit["was_traced"] = true.into();
+    let blamed = json!({"kind": "traced", "node": "n2", "from": 0, "to": 1, "control": "breakpoints"});
+    let stall = event(6000, "stall", json!({"length": 2_000_000_000}));
+
     vec![
         Run::new(),
+        Run::new().with([traced_exit]),
+        Run::new().with_caveat(blamed),
+        Run::new().with([stall]).failing(Sign::ChildAbort, 9000, "worker"),
         Run::new().without(&["fault"]).changed(|run| run.info.nemesis.clear()),
         Run::new().changed(|run| run.caveats.push(missing(false))),
         Run::new().changed(|run| run.caveats.push(missing(true))),

@@ -6,7 +6,7 @@ mod crashed;
 mod not_started;
 
 use checker::events::fault_events;
-use history::{Caveat, FaultPhase, Nanos, NodeId, RunEntry, RunEvent};
+use history::{Caveat, FaultPhase, Nanos, NodeId, RunEntry, RunEvent, StartControl};
 use rustc_hash::FxHashMap;
 
 pub use self::crashed::without_quorum;
@@ -19,6 +19,9 @@ const WATCHDOG_TIME: Nanos = Nanos::from_millis(35_000);
 const LEAST_STALL: Nanos = Nanos::from_millis(1000);
 /// The longest time between the end of a wait and the record of its failure. The node is asked once more for the reason.
 const RECORD_TIME: Nanos = Nanos::from_millis(10_000);
+
+const MAY_BE_WATCHDOG: &str = "A child process was aborted after a fault, by a bug or by a watchdog. If its manager does that to late \
+    workers, name the line in `allowed_log`.";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::VariantArray)]
 pub enum Fact {
@@ -38,6 +41,8 @@ pub enum Fact {
     Delay,
     /// The same for a node that has got holds at sites since then, which look for an abort.
     DelayBeforeHolds,
+    /// The walk has shown that a start failed because of its breakpoints.
+    Breakpoints,
     /// A wait ended while other processes held the CPUs.
     Starvation,
     /// The system had not served steadily before the first fault.
@@ -50,8 +55,12 @@ pub enum Fact {
     ToleratedFault,
     /// The line has a string of `allowed_log`.
     AllowedLine,
-    /// A fault had just hit the node, its links or a role that it needs.
+    /// A fault would have excused an error status of the node's command.
     RecentFault,
+    /// The process was traced for sites, and nothing confirms a crash.
+    Traced,
+    /// The failure can follow from the end of such a process.
+    AfterTracedEnd,
     /// Without the nodes that refused work after such a fault, the others had no quorum, or did not serve when they were asked.
     NeededNode,
     RestartPolicy,
@@ -183,6 +192,10 @@ fn of_caveat(caveat: &Caveat) -> Option<Circumstance> {
             span: Span::since(*time),
             detail: detail.clone(),
         }),
+        Caveat::Traced(period) if period.control == Some(StartControl::Breakpoints) => Some(Circumstance {
+            nodes: Nodes::Only(period.node.clone()),
+            ..Circumstance::new(Fact::Breakpoints, Span { from: period.from, to: period.to })
+        }),
         Caveat::Starved { time, awaited: None } => {
             let span = Span { from: *time, to: *time + RECORD_TIME };
             Some(Circumstance::new(Fact::Starvation, span).with_detail(starved(*time)))
@@ -241,5 +254,5 @@ fn delays(events: &[RunEvent]) -> Vec<Circumstance> {
     let stalls = checker::events::stalls(events).into_iter().filter(|(from, to)| *to - *from >= LEAST_STALL);
     let of_stalls =
         stalls.map(|(from, to)| Circumstance::new(Fact::Delay, Span { from, to: to + WATCHDOG_TIME }));
-    of_faults.chain(of_stalls).collect()
+    of_faults.chain(of_stalls).map(|delay| delay.with_detail(MAY_BE_WATCHDOG.to_owned())).collect()
 }

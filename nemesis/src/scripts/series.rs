@@ -3,6 +3,7 @@
 //! Like a script it ends by itself, and it uses the steps of generated scripts to stop, start and ask the node. Each hit is recorded
 //! with the name of its site. docs/design/sites.md has the reasons for the three.
 
+mod control;
 mod holds;
 mod new_keys;
 mod sweep;

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 use history::{Caveat, History, Nanos, NodeId, Outcome, RunEvent, RunPaths};
 use internal::output;
 
-use crate::logs::arrivals::Arrivals;
+use crate::logs::arrivals::{self, Arrivals};
 use crate::logs::last_words::{self, Ending, Output, Routine};
-use crate::logs::{self, Quote};
+use crate::logs::{self, Quote, confirmation};
 
 /// Other threads can serve for so long after one has written the last words.
 const DYING_TIME: Nanos = Nanos::from_millis(250);
@@ -28,7 +28,8 @@ struct Process {
     survived_until: Nanos,
 }
 
-/// A [`Caveat::LastWords`] for each such exit and restart of which the node has said anything.
+/// A [`Caveat::LastWords`] for each such exit and restart of which the node has said anything, and a [`Caveat::Confirmation`] if
+/// that shows a bug.
 pub(super) fn last_words(paths: &RunPaths, events: &[RunEvent], history: &History) -> Vec<Caveat> {
     let arrivals = std::cell::LazyCell::new(|| Arrivals::read(paths));
     let mut found = Vec::new();
@@ -48,6 +49,9 @@ pub(super) fn last_words(paths: &RunPaths, events: &[RunEvent], history: &Histor
         let quote = last_words::find(paths, &outputs, &Routine::default(), ending)
             .or_else(|| forbidden_elsewhere(paths, events, node, &files, processes.last()?));
 
+        let confirmed = |output| confirmed(paths, output, quote.as_ref(), node, time);
+        found.extend(outputs.iter().find_map(confirmed));
+
         let words = |Quote { file, line, whole: text, .. }| Caveat::LastWords {
             time,
             node: node.clone(),
@@ -58,6 +62,26 @@ pub(super) fn last_words(paths: &RunPaths, events: &[RunEvent], history: &Histor
         found.extend(quote.map(words));
     }
     found
+}
+
+/// Only the lines count that the process has not survived. Its last words can begin earlier, if it took long to die.
+fn confirmed(
+    paths: &RunPaths,
+    output: &Output,
+    words: Option<&Quote>,
+    node: &NodeId,
+    time: Nanos,
+) -> Option<Caveat> {
+    let file = output.log.strip_prefix(&paths.dir).unwrap_or(&output.log).display().to_string();
+    let unsurvived = output.survived.last()?.end.max(output.process.start);
+    let of_words =
+        words.filter(|words| words.file == file).map(|words| words.line.saturating_sub(1) as usize);
+    let start = of_words.map_or(unsurvived, |line| line.min(unsurvived));
+
+    let (skipped, mut lines) = logs::last_whole_lines(&output.log, start..output.process.end);
+    let at = confirmation::find(&lines)?;
+    let line = (skipped + at + 1) as u64;
+    Some(Caveat::Confirmation { time, node: node.clone(), file, line, text: lines.swap_remove(at) })
 }
 
 fn is_running(events: &[RunEvent], wanted: &NodeId) -> bool {
@@ -102,7 +126,7 @@ fn processes(events: &[RunEvent], node: &NodeId, end: Nanos, history: &History) 
 }
 
 /// Standard error comes first, because fatal messages go there.
-fn log_files(paths: &RunPaths, node: &NodeId, arrivals: &Arrivals) -> Vec<PathBuf> {
+pub(super) fn log_files(paths: &RunPaths, node: &NodeId, arrivals: &Arrivals) -> Vec<PathBuf> {
     let [stdout, stderr] = logs::output(paths, node);
     let mut files = arrivals.logs_of(paths, node);
     files.retain(|log| *log != stdout && *log != stderr);
@@ -112,10 +136,7 @@ fn log_files(paths: &RunPaths, node: &NodeId, arrivals: &Arrivals) -> Vec<PathBu
 /// The part of a log that the last of these processes wrote. A killed run has no times, so only its exits divide a log.
 fn output_of(paths: &RunPaths, log: &Path, arrivals: &Arrivals, processes: &[Process]) -> Option<Output> {
     let times = arrivals.of(paths, log);
-    let lines_until = |time: Nanos| {
-        let arrived = times.partition_point(|(arrival, _)| *arrival <= time);
-        arrived.checked_sub(1).map_or(0, |last| times[last].1)
-    };
+    let lines_until = |time| arrivals::lines_until(&times, time);
 
     // The marks of the exits are exact, and only the two outputs have them.
     let marks = output::lines_at_exits(log);
@@ -230,7 +251,7 @@ mod tests {
             self
         }
 
-        fn words(self) -> Vec<String> {
+        fn caveats(self) -> Vec<Caveat> {
             let times = json!({"schema": 1, "logs": self.arrivals});
             std::fs::write(self.dir.path().join("log-times.json"), times.to_string()).unwrap();
 
@@ -243,13 +264,26 @@ mod tests {
             };
             let history = History { header: None, operations: self.served.iter().map(operation).collect() };
 
-            let found = last_words(&RunPaths::new(self.dir.path()), &self.events, &history);
-            let shown = |caveat| match caveat {
-                Caveat::LastWords { line, text, .. } => format!("{line}: {text}"),
-                other => panic!("{other:?}"),
-            };
-            found.into_iter().map(shown).collect()
+            last_words(&RunPaths::new(self.dir.path()), &self.events, &history)
         }
+
+        fn words(self) -> Vec<String> {
+            let shown = |caveat| match caveat {
+                Caveat::LastWords { line, text, .. } => Some(format!("{line}: {text}")),
+                _ => None,
+            };
+            self.caveats().into_iter().filter_map(shown).collect()
+        }
+    }
+
+    #[test]
+    fn panic_confirms_an_exit_unless_the_node_served_after_it() {
+        let is_confirmed = |served| {
+            let run =
+                Run::new().says(1000, "panic: no index").serves(served).says(9000, "a request is stuck");
+            run.exits(9000, "signal 6").caveats().iter().any(|one| matches!(one, Caveat::Confirmation { .. }))
+        };
+        assert!(is_confirmed(900) && !is_confirmed(5000));
     }
 
     #[test]

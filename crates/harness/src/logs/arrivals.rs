@@ -62,8 +62,14 @@ impl Arrivals {
     }
 }
 
+/// How many lines had begun until a time, by the [times](Arrivals::of) of a log.
+pub(crate) fn lines_until(times: &[(Nanos, usize)], time: Nanos) -> usize {
+    let arrived = times.partition_point(|(arrival, _)| *arrival <= time);
+    arrived.checked_sub(1).map_or(0, |last| times[last].1)
+}
+
 /// The path in the run directory. The files of a simulated disk move from one data folder to the other.
-fn key(run: &RunPaths, log: &Path) -> String {
+pub(crate) fn key(run: &RunPaths, log: &Path) -> String {
     let [data, disk] = files::DATA_FOLDERS;
     let parts = log.strip_prefix(&run.dir).unwrap_or(log).iter().enumerate();
     let path: PathBuf =

@@ -93,8 +93,7 @@ fn of_event(event: &RunEvent, timeline: &Timeline, harms: &Harms<'_>) -> Option<
     };
 
     // A node that is gone can be neither hit nor healed, which looks like an error of the harness.
-    let block = harms.block(Needs::Processes(Span::at(time)));
-    Some(draft.unless_blocked(block.filter(|lack| matches!(lack, Lack::Blocked { anomaly: Some(_), .. }))))
+    Some(draft.unless_blocked(harms.lost_node(time)))
 }
 
 fn unverified(evidence: &Evidence<'_>) -> Option<String> {

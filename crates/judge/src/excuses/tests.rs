@@ -155,6 +155,24 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
                 after("hold@code", "n2", AT),
             ]
         }
+        Fact::Breakpoints => {
+            let start = |node: &str, to| {
+                let period = json!({"kind": "traced", "node": node, "from": 0, "to": ms(to), "control": "breakpoints"});
+                failing(sign).with_caveat(period)
+            };
+            vec![start("n2", AT), start("n2", AT - 1), start("n1", AT)]
+        }
+        Fact::Traced if sign == Exit => {
+            let mut traced = exit(AT);
+            traced["was_traced"] = true.into();
+            vec![Run::new().with([traced]), failing(sign)]
+        }
+        Fact::Traced => {
+            let traced = |node: &str, to| {
+                failing(sign).with_caveat(json!({"kind": "traced", "node": node, "from": 0, "to": ms(to)}))
+            };
+            vec![traced("n2", AT), traced("n2", AT - 1), traced("n1", AT)]
+        }
         Fact::Starvation => {
             let late = Run::new()
                 .failing(sign, 11_001, "index")
@@ -187,7 +205,7 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
         Fact::RecentFault | Fact::RestartPolicy if sign == HiddenExit => {
             let exit = json!({
                 "kind": "server-exit", "time": ms(AT), "node": "n2",
-                "follows_fault": row.fact == Fact::RecentFault, "always_restarts": row.fact == Fact::RestartPolicy,
+                "is_tolerated": row.fact == Fact::RecentFault, "always_restarts": row.fact == Fact::RestartPolicy,
             });
             let excused = || Run::new().with_caveat(exit.clone());
             vec![excused(), excused().failing(sign, AT, "other")]
@@ -230,6 +248,7 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
             runs
         }
         Fact::DamagedData
+        | Fact::AfterTracedEnd
         | Fact::PidTaken
         | Fact::AllowedTornWrite
         | Fact::BareMajority

@@ -7,6 +7,7 @@
 
 mod description;
 mod duration;
+mod exits;
 mod full_disk;
 mod ledger;
 mod record;
@@ -37,6 +38,9 @@ pub fn read_record<T: DeserializeOwned>(run: &RunPaths) -> Result<T, ReadError> 
     let mut file = numbered(&path, SCHEMA)?;
     if file["schema"] == 1 {
         record::convert(&mut file, &events(run));
+    }
+    if file["schema"] == 2 {
+        exits::convert(&mut file);
     }
     typed(&path, file)
 }

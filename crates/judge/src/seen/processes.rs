@@ -8,7 +8,7 @@ use history::{Caveat, LineSort, Nanos, NodeId, Occasion, RunEntry, RunEvent};
 use internal::exit_status;
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use super::Proof;
+use super::{Proof, tracing};
 use crate::incident::Standing;
 use crate::run_health::{CRASH, FORBIDDEN_LOG, first_acknowledged, show};
 use crate::{Evidence, Fact, Seen, Sign, Span, Timeline, excuses};
@@ -67,7 +67,11 @@ pub(crate) fn all(evidence: &Evidence<'_>, timeline: &Timeline) -> Vec<Seen> {
             let process = starts.process(node, *time);
             crashes
                 .insert(process, Crash { words, report: report_of_script(process, *time, status, &lines) });
-            names.insert((node, seen.symptom.name.clone()));
+
+            // An exit that may become a doubt must not take the lines of other processes with it.
+            if !tracing::is_unconfirmed(&seen, evidence) {
+                names.insert((node, seen.symptom.name.clone()));
+            }
         }
         all.push(seen);
     }
@@ -137,8 +141,9 @@ fn report_of_script<'a>(
 ) -> Option<&'a str> {
     exit_status::code(status).and_then(exit_status::signal_behind)?;
 
-    let of_children =
-        lines.iter().filter(|line| matches!(line.seen.sign, Sign::ChildCrash | Sign::ChildAbort));
+    let of_children = lines
+        .iter()
+        .filter(|line| matches!(line.seen.sign, Sign::ChildCrash | Sign::ChildAbort | Sign::ChildTimeout));
     let last = of_children.filter(|line| line.process == process).max_by_key(|line| line.time)?;
     (time <= last.time + SCRIPT_TIME).then_some(last.text)
 }
@@ -258,6 +263,7 @@ fn lines<'a>(evidence: &Evidence<'a>, starts: &Starts<'a>) -> Vec<Line<'a>> {
         let sign = match sort {
             LineSort::Panic => Sign::Panic,
             LineSort::Abort => Sign::ChildAbort,
+            LineSort::AbortAfterTimeout => Sign::ChildTimeout,
             _ => Sign::ForbiddenLine,
         };
         for (time, number) in lines {
@@ -267,7 +273,29 @@ fn lines<'a>(evidence: &Evidence<'a>, starts: &Starts<'a>) -> Vec<Line<'a>> {
             all.push(line);
         }
     }
+
+    for line in all.iter_mut().filter(|line| line.seen.sign == Sign::ChildAbort) {
+        line.confirm(caveats);
+    }
     all
+}
+
+impl Line<'_> {
+    /// An abort after a sign of a bug is the child's own.
+    fn confirm(&mut self, caveats: &[Caveat]) {
+        let cause = caveats.iter().find_map(|caveat| match caveat {
+            Caveat::Confirmation { time, node, file, line, text }
+                if *time == self.time && node == self.process.0 =>
+            {
+                Some(format!("{} ({file}:{line})", quoted_line(text)))
+            }
+            _ => None,
+        });
+        if let (Some(cause), Proof::Line(quoted)) = (cause, &mut self.seen.proof) {
+            *quoted = format!("{cause}, and then: {quoted}");
+            self.seen.sign = Sign::ChildCrash;
+        }
+    }
 }
 
 fn logged(sign: Sign, node: &NodeId, text: &str, place: &str) -> Seen {
@@ -281,7 +309,7 @@ fn logged(sign: Sign, node: &NodeId, text: &str, place: &str) -> Seen {
             );
             Seen::new(sign, FORBIDDEN_LOG, Symptom::of_entry("panic", text), explanation)
         }
-        Sign::ChildCrash | Sign::ChildAbort => {
+        Sign::ChildCrash | Sign::ChildAbort | Sign::ChildTimeout => {
             Seen::new(sign, CRASH, Symptom::of_entry(CRASH, text), explanation)
         }
         _ => Seen::new(sign, FORBIDDEN_LOG, Symptom::of_line(text), explanation),

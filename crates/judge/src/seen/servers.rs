@@ -29,7 +29,7 @@ fn seen(exit: &ServerExit) -> Seen {
         ),
     };
 
-    let of_fault = exit.follows_fault.then_some(Fact::RecentFault);
+    let of_fault = exit.is_tolerated.then_some(Fact::RecentFault);
     let of_policy = exit.always_restarts.then_some(Fact::RestartPolicy);
     let seen = Seen::new(Sign::HiddenExit, CRASH, Symptom::of_kind("server-exit"), explanation);
     seen.on(node).during(Span::at(*time)).with(of_fault.into_iter().chain(of_policy))

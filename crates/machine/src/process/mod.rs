@@ -21,6 +21,7 @@ mod server_exit;
 mod sites;
 mod state;
 mod tolerated;
+mod tracing;
 mod upgrade;
 
 use std::collections::BTreeSet;
@@ -294,6 +295,7 @@ impl Processes {
 
         let disks = self.disks_in_reach(node, &command);
         command.reports_syncs = !disks.is_empty();
+        self.note_start(node, command.arming.is_some());
         let (identity, Descriptors { pipes, sync_listener }) =
             self.guardian.spawn(node, command).await.map_err(|error| failed(node, error))?;
         if let Some(listener) = sync_listener {

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::Processes;
 use crate::EventSink;
-use crate::guardian::ExitClass;
+use crate::guardian::{ExitClass, ExitStatus};
 use crate::procfs::Identity;
 
 const PERIOD: Duration = Duration::from_millis(100);
@@ -34,8 +34,8 @@ struct Watch {
     listeners: Listeners,
     /// The main process and the holders, as they were at the last look.
     pinned: Option<Vec<OwnedFd>>,
-    /// Whether a fault concerned the node at the last look. Its heal may come before the next one.
-    was_disturbed: bool,
+    /// Whether a fault excused a failure at the last look. Its heal may come before the next one.
+    was_tolerated: bool,
     /// It is not recorded yet, because the command of the node may be about to exit too, which is the better evidence.
     exit: Option<ServerExit>,
 }
@@ -101,30 +101,36 @@ impl Processes {
         Listeners { holders: self.holders(node, &sockets), sockets }
     }
 
-    fn follows_fault(&self, node: &NodeId) -> bool {
+    /// Whether a fault would excuse an error status of the node's command now. The server behind it gets no other excuse.
+    fn tolerates_failure(&self, node: &NodeId) -> bool {
+        let has_policy = self.has_restart_policy(node);
+        let now = Instant::now();
         let state = self.state.borrow();
-        state.nodes[node].tolerated.is_some() || state.excuses.recent_fault(node, Instant::now()).is_some()
+
+        state.nodes[node].tolerated.is_some()
+            || has_policy && state.excuses.recent_fault(node, now).is_some()
+            || state.excuses.has_given_up(node, ExitStatus::Code(1), now)
     }
 }
 
 impl Watcher {
     fn look_at(&mut self, node: &NodeId) {
         let processes = &self.processes;
-        let was_disturbed = processes.follows_fault(node);
+        let was_tolerated = processes.tolerates_failure(node);
 
         let Some(watch) = self.watches.get_mut(node) else {
             if !is_ending(processes, node)
                 && let Some((main, listeners)) = processes.take_listeners(node)
             {
                 self.watches
-                    .insert(node.clone(), Watch { main, listeners, pinned: None, was_disturbed, exit: None });
+                    .insert(node.clone(), Watch { main, listeners, pinned: None, was_tolerated, exit: None });
             }
             return;
         };
 
         // This is the usual case, ten times a second, and so needs no file of `/proc`.
         if watch.is_unchanged() && !is_ending(processes, node) {
-            watch.was_disturbed = was_disturbed;
+            watch.was_tolerated = was_tolerated;
             processes.take_listeners(node);
             return;
         }
@@ -147,14 +153,14 @@ impl Watcher {
                 time,
                 node: node.clone(),
                 replaced: None,
-                follows_fault: was_disturbed || watch.was_disturbed,
+                is_tolerated: was_tolerated || watch.was_tolerated,
                 always_restarts: always.unwrap_or(false),
             });
             processes.modify(node, |state| state.server_exit = Some((watch.main, time)));
         } else if watch.exit.is_some() {
             watch.listeners = processes.listeners(node);
         }
-        watch.was_disturbed = was_disturbed;
+        watch.was_tolerated = was_tolerated;
         watch.pin();
 
         if let Some(exit) = watch.exit.take_if(|_| !watch.listeners.holders.is_empty()) {

@@ -265,6 +265,7 @@ impl SiteWatch {
     /// # Errors
     /// A clause on why it cannot be traced. No later watch tries that again.
     pub async fn arm(&self, watched: Vec<usize>, holding: Vec<usize>) -> Result<bool, String> {
+        self.processes.note_armed(&self.node);
         match self.processes.guardian.arm(&self.node, self.arming(watched, holding)).await {
             Ok(None) => Ok(true),
             Ok(Some(reason)) => Err(self.give_up(reason).await),
@@ -305,6 +306,7 @@ impl SiteWatch {
     /// Removes all breakpoints, and forgets what they have reported. Starts keep their sites.
     pub fn disarm(&mut self) {
         self.processes.guardian.release(&self.node, true);
+        self.processes.note_disarmed(&self.node);
         self.processes.modify(&self.node, |state| {
             if let Some(watcher) = &mut state.watcher {
                 watcher.round += 1;
@@ -318,6 +320,7 @@ impl SiteWatch {
 impl Drop for SiteWatch {
     fn drop(&mut self) {
         self.processes.guardian.release(&self.node, true);
+        self.processes.note_disarmed(&self.node);
     }
 }
 

@@ -21,6 +21,7 @@ use super::on_failure::OnFailure;
 use super::server_exit::Listeners;
 use super::sites::Watcher;
 use super::tolerated::Downgrade;
+use super::tracing::TracedTimes;
 use super::upgrade::Builds;
 use super::{EXIT_LIMIT, ProcessError, Processes};
 use crate::clock::NodeClock;
@@ -73,6 +74,7 @@ pub(super) struct NodeState {
     /// The executable of its server, when that was last looked up.
     pub(super) program_file: Option<ProgramFile>,
     pub(super) watcher: Option<Watcher>,
+    pub(super) tracing: TracedTimes,
     pub(super) place: Place,
     data_losses: u32,
     /// The fault that could not bring it back.
@@ -312,6 +314,7 @@ async fn record_exit(
         RunEvent::Exited { time, node: node.clone(), pid: process.pid, status: status.to_string(), licensed };
     let mut entry = RunEntry::from(exit);
     entry.ignored_stop_signal = ignored_stop_signal;
+    entry.was_traced = !is_expected && state.borrow().nodes[node].tracing.is_traced(time);
     entry.is_restarted = has_completed;
     entry.failed_at = state.borrow().occasion(node, status).filter(|_| is_expected && !has_completed);
     entry.failed_at = entry.failed_at.or(has_given_up.then_some(Occasion::LongOutage));
@@ -327,6 +330,7 @@ async fn record_exit(
         state.running = None;
         state.paused = false;
         state.last_end = Some((process, status));
+        state.tracing.exited(time, process);
         state.has_stop_remark |= stop_remark.is_some();
         state.first_crash = state.first_crash.or((!licensed).then_some(status));
         if let Some(refusal) = refusal {

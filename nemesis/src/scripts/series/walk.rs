@@ -15,6 +15,7 @@ use sites::Kind;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use super::Playing;
+use super::control::FailedStart;
 use super::new_keys::write_slowly;
 use crate::faults::fault::FaultError::{self, NotApplicable};
 use crate::faults::trigger::{is_own, name_of, steady_phase};
@@ -27,7 +28,7 @@ const STEADY_TIME: Duration = Duration::from_millis(250);
 /// After so many kills in a row the node may serve, because servers guard against crash loops.
 const KILLS_IN_A_ROW: u32 = 3;
 /// Some of them measure how long a process has lived, so that one gets at least this time.
-const LEAST_LIFE: Duration = Duration::from_secs(1);
+pub(super) const LEAST_LIFE: Duration = Duration::from_secs(1);
 /// One in so many functions is armed at first. Each kill at one doubles that, and a recovery without a kill halves it.
 const FIRST_STRIDE: usize = 8;
 /// The same for the file calls of a catch-up, in a program with more than so many. Those of a start are all armed.
@@ -73,6 +74,8 @@ struct Walk {
     shared: Option<Vec<usize>>,
     /// Set when the present process of the node has had its time for a catch-up.
     has_caught_up: Option<bool>,
+    /// Whether the last process of the node was killed at a site.
+    is_interrupted: bool,
 }
 
 impl Playing<'_> {
@@ -168,6 +171,7 @@ impl Playing<'_> {
                 kills += 1;
             }
             walk.watch.disarm();
+            walk.is_interrupted = false;
             let started = Instant::now();
             self.perform(end).await?;
             sleep_until(started + LEAST_LIFE).await;
@@ -236,6 +240,7 @@ impl Playing<'_> {
             landmarks: HashSet::new(),
             shared: None,
             has_caught_up: None,
+            is_interrupted: false,
             program: program.clone(),
             watch,
         })
@@ -273,16 +278,30 @@ impl Playing<'_> {
             walk.postpone_shared(&mut watched, &mut holding);
         }
 
-        walk.watch.arm_starts(watched, holding);
-        let started = self.perform("try start V").await;
-        walk.watch.arm_starts(Vec::new(), Vec::new());
-        started?;
+        let sites = [&watched[..], &holding].concat();
+        let follows_interruption = std::mem::take(&mut walk.is_interrupted);
+        let process = self.start_with_sites(&walk.watch, watched, holding).await?;
 
         let is_cut_off = self.series.has_sides;
         let limit = if is_cut_off { cluster.election_timeout() + START_TIME } else { Duration::MAX };
         let ready = || cluster.wait_ready(&node, READY_LIMIT);
 
-        match self.until_held(walk, phase, timeout(limit, ready())).await? {
+        let mut readiness = None;
+        let over = async { readiness = timeout(limit, ready()).await.ok() };
+        let held = self.until_held(walk, phase, over).await?;
+
+        // The time of the walk is over, but the breakpoints may have done their harm.
+        if held.is_none() && readiness.is_none() && !is_cut_off {
+            walk.watch.disarm();
+            readiness = Some(ready().await);
+        }
+        let failure = readiness.and_then(Result::err);
+        if let Some(reason) = failure.or_else(|| self.has_ended(process).then(|| "it has ended".to_owned())) {
+            let failed = FailedStart { process, sites, follows_interruption, reason };
+            return Err(self.control(&mut walk.watch, failed).await);
+        }
+
+        match held {
             Some(site) if death == Death::AtOnce => Ok((Some(site), false)),
             // The node may serve without that thread.
             Some(site) => {
@@ -408,6 +427,7 @@ impl Walk {
 
     fn note_kill(&mut self, phase: NodePhase, site: usize) {
         self.watch.disarm();
+        self.is_interrupted = true;
         self.program.visits.lock().note_hit(SiteUse::Walk, phase, site);
 
         if self.program.sites.sites[site].kind != Kind::File {

@@ -169,6 +169,9 @@ impl RunLogs {
         let _optional = arrivals.write(&self.paths);
         let _not_empty = std::fs::remove_dir(self.paths.dir.join(KEPT_LOGS));
 
+        // These tell which of the lines tracing may have caused.
+        result.caveats.extend(processes.traced_periods().into_iter().map(Caveat::Traced));
+
         result.problems.extend(self.unmatched_now());
         result.problems.extend(self.log_paths.lock().unattributed());
         Ok(result)

@@ -8,7 +8,7 @@ use crate::requirement::Requirement;
 
 /// An entry of a wrong type is left as it is, so that the parser names it.
 pub(super) fn convert(record: &mut Value, events: &[RunEvent]) {
-    record["schema"] = crate::run::SCHEMA.into();
+    record["schema"] = 2.into();
 
     if let Some(command) = record["repro"].as_str() {
         record["repro"] = repeat_command(command).into();

@@ -37,6 +37,17 @@ fn violation(anomalies: &[Value]) -> Value {
 }
 
 #[test]
+fn exits_that_a_fault_has_excused_keep_their_excuse() {
+    let abort = |sort| json!({"kind": "logged", "sort": sort});
+    let stored =
+        json!({"schema": 2, "caveats": [abort("abort"), {"kind": "server-exit", "follows_fault": true}]});
+
+    let expected = json!([abort("abort-after-timeout"), {"kind": "server-exit", "is_tolerated": true}]);
+    assert_eq!(record(stored)["caveats"], expected);
+    assert_eq!(record(json!({"schema": 3, "caveats": [abort("abort")]}))["caveats"][0], abort("abort"));
+}
+
+#[test]
 fn record_without_a_list_gets_the_requirements_of_its_release() {
     let kinds = |stored: Value| {
         let record = record(stored);
