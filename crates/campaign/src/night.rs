@@ -76,6 +76,26 @@ pub fn summarize(
 }
 
 impl Summary {
+    /// Whether its plan began with the record of that night.
+    pub fn follows(&self, other: &Self) -> bool {
+        self.earlier_nights().any(|night| night.digest == other.plan.digest)
+    }
+
+    /// Adds to the record what it lacks of a night that is not later: one that had not ended when this one was planned.
+    pub fn add_night_beside(&mut self, other: &Self) {
+        let nights = &mut self.plan.nights;
+        let Some(night) = other.plan.nights.last().filter(|night| !nights.contains(night)) else { return };
+
+        if let Some(partial) = nights.iter_mut().find(|known| known.digest == night.digest) {
+            partial.clone_from(night);
+        } else {
+            let earlier = &nights[..nights.len().saturating_sub(1)];
+            let place = earlier.iter().take_while(|known| known.date <= night.date).count();
+            nights.insert(place, night.clone());
+        }
+        self.plan.past.add_open_bugs_of(&other.plan.past);
+    }
+
     /// Counts a shard of an open-ended plan as not run. `next` is the run that it would have started.
     pub fn add_missing_shard(&mut self, name: String, next: Option<&PlannedRun>) {
         self.missing_shards.push(name);

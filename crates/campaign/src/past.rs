@@ -93,6 +93,17 @@ impl Past {
         past
     }
 
+    /// Adds the open symptoms that only another record has. The next campaign retests them.
+    pub(super) fn add_open_bugs_of(&mut self, other: &Self) {
+        let lacking = other.parts().filter(|part| part.closed.is_none()).filter_map(|part| {
+            let symptoms = part.symptoms.iter().filter(|one| self.bug_with(&part.target, one).is_none());
+            let symptoms = Vec::from_iter(symptoms.cloned());
+            let state = part.state.or(Some(Gone::NotRetested));
+            (!symptoms.is_empty()).then(|| Bug { state, ..part.with_symptoms(symptoms) })
+        });
+        self.bugs = Bug::joined(self.parts().cloned().chain(lacking).collect());
+    }
+
     /// The part of a bug that has the symptom.
     pub fn bug_of(&self, one: &RunSymptom<'_>) -> Option<&Bug> {
         self.bug_with(&one.cell().target, &one.symptom).filter(|_| !one.is_doubt())

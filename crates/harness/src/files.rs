@@ -1,8 +1,8 @@
 //! Operations on files whose errors name the file.
 
 use std::ffi::OsStr;
-use std::fs;
-use std::io::Write;
+use std::fs::{self, File};
+use std::io::{self, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -63,6 +63,23 @@ pub fn read_input(path: &Path, limit_mib: u64) -> anyhow::Result<String> {
 
 /// Writes a file, and creates its folder. If that fails, an existing file is unchanged.
 pub fn write(path: &Path, text: &str) -> anyhow::Result<()> {
+    replace(path, |file| file.write_all(text.as_bytes()))
+}
+
+/// Like [`write()`], for a file that later commands need. After a power failure it has either its old or its new content.
+pub(crate) fn write_durably(path: &Path, text: &str) -> anyhow::Result<()> {
+    let folders = Vec::from_iter(path.ancestors().skip(1).map(|folder| Path::new(".").join(folder)));
+    let new_folders = folders.iter().take_while(|folder| !folder.exists()).count();
+    replace(path, |file| file.write_all(text.as_bytes()).and_then(|()| file.sync_all()))?;
+
+    // A name is a part of its folder (fsync(2)). Some file systems cannot sync one.
+    for folder in folders.iter().take(new_folders + 1) {
+        let _not_offered = File::open(folder).and_then(|folder| folder.sync_all());
+    }
+    Ok(())
+}
+
+fn replace(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> anyhow::Result<()> {
     let write = || {
         let folder = path.parent().unwrap_or(path);
         fs::create_dir_all(folder)?;
@@ -70,8 +87,8 @@ pub fn write(path: &Path, text: &str) -> anyhow::Result<()> {
         // The user may have a file of any fixed name. The mode is that of any new file, to which the umask applies.
         let mut new =
             tempfile::Builder::new().permissions(fs::Permissions::from_mode(0o666)).tempfile_in(folder)?;
-        new.as_file_mut().write_all(text.as_bytes())?;
-        new.persist(path).map(drop).map_err(std::io::Error::from)
+        fill(new.as_file_mut())?;
+        new.persist(path).map(drop).map_err(io::Error::from)
     };
     write().with_context(|| format!("cannot write {}", path.display()))
 }

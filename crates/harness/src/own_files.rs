@@ -132,7 +132,9 @@ impl Kind {
                 numbers.is_some_and(|(number, of)| number.parse::<u32>().and(of.parse::<u32>()).is_ok())
             }
             Self::Summary => {
-                has_keys(&["schema", "outcome", "plan"]) || has_keys(&["answer", "text", "decision"])
+                has_keys(&["schema", "outcome", "plan"])
+                    || has_keys(&["answer", "text", "decision"])
+                    || is_torn_summary(path) && Self::Plan.describes(&path.with_file_name("plan.jsonl"))
             }
             Self::SummaryText => {
                 text.starts_with("## ") && Self::Summary.describes(&path.with_extension("json"))
@@ -159,6 +161,20 @@ impl Kind {
             Self::ScorePage => first_line == "# Detection rate",
         }
     }
+}
+
+/// Whether this is what a power failure or a broken copy leaves of a summary: a part of its only line, or zeros.
+pub(crate) fn is_torn_summary(path: &Path) -> bool {
+    let text = path.is_file().then(|| beginning(path, files::RECORD_LIMIT_MIB << 20).ok()).flatten();
+    let Some(text) = text else { return false };
+
+    let intact = text.split('\0').next().unwrap_or_default();
+    let begins_with = |start: &str| intact.starts_with(start) || start.starts_with(intact);
+
+    // Many binary files begin with a zero, but a lost block has nothing else.
+    let is_binary = intact.is_empty() && text.bytes().take(BEGINNING_BYTES as usize).any(|byte| byte != 0);
+
+    (begins_with("{\"answer\":") || begins_with("{\"schema\":")) && !intact.contains('\n') && !is_binary
 }
 
 /// The name of the file with the text of a bug. The id of a bug that has returned comes from a file, and may be any text.
@@ -206,7 +222,7 @@ pub fn write(path: &Path, text: &str, kind: Kind) -> anyhow::Result<()> {
     if path.symlink_metadata().is_ok_and(|found| !found.is_file()) {
         return fs::write(path, text).with_context(|| format!("cannot write {}", path.display()));
     }
-    files::write(path, text)
+    files::write_durably(path, text)
 }
 
 /// Removes a file if it is of this kind.

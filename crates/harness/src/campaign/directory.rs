@@ -29,6 +29,7 @@ pub(super) const PLAN: &str = "plan.jsonl";
 /// The beginning of the name of a shard's directory.
 pub const SHARD: &str = "shard-";
 pub(super) const RESULTS: &str = "results.jsonl";
+pub(super) const SUMMARY: &str = "summary.json";
 pub(super) const UNFINISHED: &str = "unfinished";
 /// The file that names the shard.
 pub(super) const SHARD_FILE: &str = "shard";
@@ -44,7 +45,7 @@ const FILES: [(&str, Kind); 8] = [
     ("index.html", Kind::Page),
     ("junit.xml", Kind::Junit),
     ("summary.md", Kind::SummaryText),
-    ("summary.json", Kind::Summary),
+    (SUMMARY, Kind::Summary),
     (UNFINISHED, Kind::Marker),
     (RESULTS, Kind::Results),
     (SHARD_FILE, Kind::Shard),
@@ -105,6 +106,11 @@ impl Directory {
 
     pub fn is_unfinished(path: &Path) -> bool {
         path.join(UNFINISHED).exists()
+    }
+
+    pub(super) fn is_running(path: &Path) -> bool {
+        let results = File::open(path.join(RESULTS));
+        results.is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)))
     }
 
     /// Removes the campaign that a directory has. Other files stay.

@@ -10,7 +10,7 @@ use campaign::{PlanHeader, RunResult, Summary, stored, summarize};
 use reports::campaign::{Answer, annotations, doubts, headline, limits, tested};
 use serde::Serialize;
 
-use super::directory::{self, BUGS, Directory, PLAN, RESULTS, SHARD, SHARD_FILE, UNFINISHED};
+use super::directory::{self, BUGS, Directory, PLAN, RESULTS, SHARD, SHARD_FILE, SUMMARY, UNFINISHED};
 use super::plan::CampaignPlan;
 use super::{artifact, baseline, killed, sharing, stand_ins};
 use crate::exit::usage;
@@ -36,6 +36,17 @@ pub fn with_shards(directories: &[PathBuf]) -> Vec<PathBuf> {
 
 /// The summary of the campaign whose directories these are.
 pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
+    summary_with(directories, directories)
+}
+
+/// The same without the runs that are still going on, which their campaign will judge when they end.
+pub(super) fn summary_so_far(directories: &[PathBuf]) -> anyhow::Result<Summary> {
+    let ended = directories.iter().filter(|path| !Directory::is_running(path));
+    summary_with(directories, &Vec::from_iter(ended.cloned()))
+}
+
+/// The runs without a result in `ended` count as killed.
+fn summary_with(directories: &[PathBuf], ended: &[PathBuf]) -> anyhow::Result<Summary> {
     let first = directories.first().ok_or_else(|| usage("name the directories of a campaign"))?;
     let mut plan = CampaignPlan::read(&first.join(PLAN))?;
     if directories.len() == 1 && is_only_report(first) {
@@ -55,7 +66,7 @@ pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
         }
     }
 
-    let mut results = results_of(directories, &mut plan)?;
+    let mut results = results_of(directories, ended, &mut plan)?;
     stand_ins::reconcile(&mut plan, &mut results);
 
     let mut summary = summarize(&plan.header, &plan.runs, results);
@@ -79,12 +90,16 @@ pub fn summary(directories: &[PathBuf]) -> anyhow::Result<Summary> {
     Ok(summary)
 }
 
-/// The results of directories, with those of the runs that were killed. The plan gets the header to summarize them with.
-fn results_of(directories: &[PathBuf], plan: &mut CampaignPlan) -> anyhow::Result<Vec<RunResult>> {
+/// The results of directories, with those of the runs that were killed in `ended`. The plan gets the header to summarize them with.
+fn results_of(
+    directories: &[PathBuf],
+    ended: &[PathBuf],
+    plan: &mut CampaignPlan,
+) -> anyhow::Result<Vec<RunResult>> {
     let (header, mut results) = plan.with_results(directories)?;
     plan.header = header;
 
-    for path in directories {
+    for path in ended {
         results.extend(killed::results(path, plan)?);
     }
     Ok(results)
@@ -109,12 +124,12 @@ fn differences(one: &PlanHeader, other: &PlanHeader) -> String {
 /// Whether a merge has written this directory, and no campaign has run in it.
 fn is_only_report(path: &Path) -> bool {
     let has_shards = files::folders(path).any(|folder| files::name(&folder).starts_with(SHARD));
-    path.join("summary.json").exists() && !path.join(RESULTS).exists() && !has_shards
+    path.join(SUMMARY).exists() && !path.join(RESULTS).exists() && !has_shards
 }
 
 /// Reads `summary.json`, or that of a directory.
 pub fn read_summary(path: &Path) -> anyhow::Result<Summary> {
-    let file = if path.is_dir() { path.join("summary.json") } else { path.to_owned() };
+    let file = if path.is_dir() { path.join(SUMMARY) } else { path.to_owned() };
     stored::read_summary(&file).map_err(|error| usage(format!("{error}; is it the summary of a campaign?")))
 }
 
@@ -192,7 +207,8 @@ fn copy_records(
     }
 
     let is_shard = is_only && files::name(out).starts_with(SHARD) && from.join(RESULTS).exists();
-    let results = if is_shard { results_of(&[from.to_owned()], &mut plan)? } else { Vec::new() };
+    let shard = [from.to_owned()];
+    let results = if is_shard { results_of(&shard, &shard, &mut plan)? } else { Vec::new() };
 
     // The summary of an exploration lacks the runs that did not start, and that of a comparison lists some apart.
     let compared = summary.comparison.iter().flat_map(|comparison| &comparison.runs);
@@ -246,7 +262,7 @@ fn render(summary: &Summary, lacks: &[String], out: &Path) -> anyhow::Result<()>
 
     let stored = StoredSummary { answer: Answer::of(&shown), summary };
     let json = serde_json::to_string(&stored).context("cannot serialize the summary")? + "\n";
-    own_files::write(&out.join("summary.json"), &json, Kind::Summary)?;
+    own_files::write(&out.join(SUMMARY), &json, Kind::Summary)?;
     own_files::write(&out.join("junit.xml"), &rendered.junit, Kind::Junit)?;
     own_files::write(&out.join("summary.md"), &rendered.markdown, Kind::SummaryText)?;
 

@@ -28,6 +28,7 @@ mod merge;
 mod order;
 mod pairs;
 mod plan;
+mod previous;
 mod process;
 #[cfg(test)]
 mod released;
@@ -53,6 +54,7 @@ pub use self::merge::{
     write as write_summary,
 };
 pub use self::plan::{CampaignPlan, Inputs, add_previous, today};
+pub use self::previous::previous;
 pub use self::runner::{Settings, run};
 pub use self::shard::Shard;
 pub use self::sharing::{check_shards, has_ended, shard_summary};

@@ -106,7 +106,7 @@ impl CampaignPlan {
     pub fn write(&self, path: &Path) -> anyhow::Result<()> {
         let text = &self.text;
         if !path.exists() {
-            return files::write(path, text);
+            return files::write_durably(path, text);
         }
 
         // Nothing is lost in a pipe, a device or an empty file, and reading one of the first two would block.

@@ -67,7 +67,8 @@ pub fn run(directory: &Directory, settings: Settings) -> anyhow::Result<bool> {
     }
 
     let unfinished = directory.path.join(directory::UNFINISHED);
-    files::write(&unfinished, "")?;
+    // This also syncs the folder, and with it the name of the file of results.
+    files::write_durably(&unfinished, "")?;
 
     let shown = progress.clone();
     let interrupted = interrupts::listen(move || {
