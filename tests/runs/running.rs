@@ -194,7 +194,7 @@ fn node_that_has_failed_by_itself_counts_for_the_quorum() {
     command.args(["run", "staging.toml", "--faults", "custom:harm n2"]).args(options.split(' '));
     let run = Running(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
 
-    let reason = "n3 does not answer, so the existing cluster would lose its quorum";
+    let reason = "n3 does not answer, so the existing cluster could lose its quorum or a shard";
     wait_for("a skipped fault", || {
         let mut runs = fs::read_dir(cluster.folder.join("store")).ok()?.flatten();
         runs.find(|run| {

@@ -13,7 +13,7 @@ use history::{Role, Roles};
 
 use crate::faults::description::Removes;
 use crate::scripts::{Script, Scripts};
-use crate::terms::quorum::spare;
+use crate::terms::quorum::{spare, spare_of_existing};
 use crate::terms::timing::{Quorum, Timing};
 use crate::{Event, Kind, Nemesis};
 
@@ -55,7 +55,7 @@ pub struct Setting {
 pub struct CustomLimits {
     /// The names of the faults that delete data. They hit one node.
     pub losing_data: Vec<String>,
-    /// Whether all of them have to leave a quorum, whatever other faults may do.
+    /// Whether all of them together may hit only one node, and have to leave a quorum, whatever other faults may do.
     pub keep_quorum: bool,
 }
 
@@ -109,7 +109,7 @@ impl Setting {
             return selectors;
         };
         let loses_data = self.custom.losing_data.iter().any(|losing| losing == name);
-        let most = if self.custom.keep_quorum { role.spare() } else { usize::MAX };
+        let most = if self.custom.keep_quorum { spare_of_existing(role) } else { usize::MAX };
 
         let fits = |selector: &str| {
             let is_single = matches!(selector, "one" | "leader");

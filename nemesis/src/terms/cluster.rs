@@ -197,7 +197,7 @@ pub trait Cluster: Send + Sync + 'static {
     /// The commands of a fault that the user describes, for a node; `None` if there is no such fault.
     fn custom_fault(&self, name: &str, node: &NodeId) -> Option<CustomFault>;
 
-    /// Whether those faults have to leave a quorum, whatever other faults may do.
+    /// Whether those faults together may hit only one node, and have to leave a quorum, whatever other faults may do.
     fn keeps_quorum(&self) -> bool {
         false
     }

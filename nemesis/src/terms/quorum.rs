@@ -24,6 +24,12 @@ pub(crate) fn spare(roles: &Roles, nodes: usize) -> usize {
     if roles.main().is_some_and(|main| main.has_shards) { minority(nodes).min(1) } else { minority(nodes) }
 }
 
+/// How many nodes of a role in an existing cluster may be down. Nothing shows for certain that it has no shards, and any two nodes
+/// can be all that a shard has.
+pub(crate) fn spare_of_existing(role: &Role) -> usize {
+    role.spare().min(1)
+}
+
 /// A real or planned state of nodes and links.
 struct Topology<'a> {
     /// With their members only.

@@ -390,7 +390,7 @@ impl Plan {
         })
     }
 
-    /// Whether the faults of the user leave an existing cluster its quorum. Others depend on it, so that is the default.
+    /// Whether the faults of the user leave an existing cluster its quorum, and all nodes but one. Others depend on it, so that is the default.
     pub(crate) fn keeps_existing_quorum(&self) -> bool {
         let is_lifted = matches!(self.options.quorum.as_deref(), Some(Quorum::AtMost | Quorum::Break));
         self.nodes.iter().any(|node| node.server.is_none()) && !is_lifted
@@ -488,7 +488,8 @@ mod tests {
     #[test]
     fn existing_cluster_keeps_its_quorum_and_loses_data_on_one_node_only() {
         for (nodes, loses_data, options, expected) in [
-            (5, false, "", "minority one"),
+            (5, false, "", "one"),
+            (6, false, "--quorum never", "one"),
             (5, false, "--quorum at-most", "all majority minority one"),
             (5, true, "", "one"),
             (5, true, "--quorum at-most", "one"),

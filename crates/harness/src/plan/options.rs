@@ -83,7 +83,7 @@ pub struct Options {
     #[arg(long, value_name = "TIME/PERIOD")]
     pub quiet: Option<Named<Quiet>>,
     /// Whether faults may leave less than a majority of the nodes running and connected: `never`, `at-most` (sometimes) or
-    /// `break` (whenever possible) [default: at-most; `never` for your own faults of an existing cluster]
+    /// `break` (whenever possible) [default: at-most; in an existing cluster `never`, with which your own faults hit one node]
     #[arg(long, value_name = "WHEN")]
     pub quorum: Option<Named<Quorum>>,
     /// The share of the load for generated scenarios, which lead the cluster through states such as a contested election,

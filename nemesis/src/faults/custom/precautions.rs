@@ -1,4 +1,4 @@
-//! Keeps the faults of the user from destroying data, and from taking the quorum of an existing cluster.
+//! Keeps the faults of the user from destroying data, and from taking more of an existing cluster than one node that it can spare.
 //!
 //! A schedule draws only selectors that fit (`setting::CustomLimits`), but faults overlap, heals fail, and a stored schedule may
 //! name any nodes. So these checks come right before each injection.
@@ -13,6 +13,7 @@ use machine::process::{Place, READY_LIMIT};
 use crate::Cluster;
 use crate::faults::fault::{NODES_PREFIX, Request};
 use crate::faults::members::wipe::{others, others_are_whole};
+use crate::terms::quorum::spare_of_existing;
 use crate::terms::skip::Skip;
 
 /// How long a loss waits for the other nodes to catch up, in election timeouts. No other fault starts meanwhile.
@@ -81,7 +82,8 @@ pub(super) async fn catch_up(cluster: &dyn Cluster, node: &NodeId) -> String {
     }
 }
 
-/// Whether the roles of these nodes have a quorum without them. A node that is not known to have caught up counts as down.
+/// Whether at most one node is down with these, and its role has a quorum without it. A node that is not known to have caught up
+/// counts as down.
 /// Faults of the clients' links do not count, because other users of a cluster do not notice them.
 pub(super) fn leaves_quorum(cluster: &dyn Cluster, victims: &[NodeId]) -> bool {
     let processes = cluster.processes();
@@ -89,8 +91,8 @@ pub(super) fn leaves_quorum(cluster: &dyn Cluster, victims: &[NodeId]) -> bool {
         |node: &&NodeId| victims.contains(node) || !processes.is_active(node) || !processes.is_settled(node);
 
     let roles = cluster.roles();
-    let mut hit = victims.iter().filter_map(|node| roles.of(node));
-    hit.all(|role| role.nodes.iter().filter(is_gone).count() <= role.spare())
+    let gone = roles.all().iter().flat_map(|role| &role.nodes).filter(is_gone).count();
+    victims.iter().filter_map(|node| roles.of(node)).all(|role| gone <= spare_of_existing(role))
 }
 
 /// Makes sure of that, and that no other node is losing its data.
@@ -102,7 +104,9 @@ pub(super) async fn quorum_is_kept(cluster: &dyn Cluster, victims: &[NodeId]) ->
     }
 
     let cause = silent.first().map(|node| format!("{node} does not answer, so ")).unwrap_or_default();
-    Err(Skip(format!("{cause}the existing cluster would lose its quorum; --quorum at-most allows that")))
+    Err(Skip(format!(
+        "{cause}the existing cluster could lose its quorum or a shard; --quorum at-most allows that"
+    )))
 }
 
 /// The other nodes of their roles that are down although no fault has hit them. The run does not see the exit of an existing node.
