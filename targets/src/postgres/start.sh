@@ -8,7 +8,9 @@ directory=$1
 shift
 if [ ! -e "$directory/database" ]; then
   rm -rf made "$directory/unfinished"
-  "${0%/*}/initdb" -D made --username=shakedown --auth=trust --encoding=UTF8 --no-locale --wal-segsize=1 --no-sync
+  # The server may be a link, and its tools are beside the file itself.
+  server=$(readlink -f "$0" 2>/dev/null) || server=$0
+  "${server%/*}/initdb" -D made --username=shakedown --auth=trust --encoding=UTF8 --no-locale --wal-segsize=1 --no-sync
   # The server listens only on loopback, where clients have many addresses.
   echo 'host all all all trust' > made/pg_hba.conf
   # Before recovery the server syncs the files of one that was killed. Disks that lose unsynced data only register fsync of single

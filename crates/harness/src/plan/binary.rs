@@ -9,7 +9,7 @@ use std::sync::Arc;
 use anyhow::ensure;
 use history::NodeId;
 use nemesis::Kind;
-use targets::search::is_executable;
+use targets::search::{absolute_with_name, is_executable};
 use targets::system::{Missing, is_description};
 use targets::{Container, Executable, Node, NotFound, Target, by_role};
 
@@ -154,7 +154,7 @@ pub fn not_installed(target: &dyn Target, missing: &Missing) -> anyhow::Error {
 fn named(path: &Path, option: &str) -> anyhow::Result<PathBuf> {
     let why = if path.exists() { "is not an executable file" } else { "does not exist" };
     ensure!(is_executable(path), usage(format!("{} {why}; check {option}", path.display())));
-    Ok(path.canonicalize()?)
+    Ok(absolute_with_name(path)?)
 }
 
 fn locate(executable: &Executable) -> anyhow::Result<PathBuf> {
@@ -176,6 +176,7 @@ pub(crate) fn interpreter(path: &Path) -> Option<Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::arguments::tests::{description, plan_of};
 
     #[test]
     fn first_line_of_a_script_names_its_interpreter() {
@@ -188,5 +189,22 @@ mod tests {
         assert_eq!(read(b"#! /usr/bin/env  -S python3 -u\nx").unwrap(), ["/usr/bin/env", "-S python3 -u"]);
         assert_eq!(read(b"\x7fELF\x02\xff"), None);
         assert_eq!(read(b"#!"), None);
+    }
+
+    #[test]
+    fn link_keeps_its_name_and_has_the_identity_of_its_content() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = description(dir.path(), "command = ['true']\nport = 80");
+        let [old, new] = ["old-server", "server"].map(|name| dir.path().join(name));
+        std::os::unix::fs::symlink("/bin/cat", &old).unwrap();
+        std::os::unix::fs::symlink("/bin/sh", &new).unwrap();
+
+        let options =
+            format!("--net=links --faults=none --binary={} --baseline={}", new.display(), old.display());
+        let binaries = Binaries::find(&plan_of(&format!("{} {options}", file.display())).unwrap()).unwrap();
+
+        let first = NodeId::numbered(1);
+        assert_eq!([&binaries.of_first_starts()[&first], &binaries.of_nodes[&first]], [&old, &new]);
+        assert_eq!(binaries.tested_digest().unwrap(), digest::of_file("/bin/sh".as_ref()).unwrap());
     }
 }
