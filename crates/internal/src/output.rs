@@ -8,12 +8,17 @@
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom, Write};
 use std::ops::Range;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const EXTENSION: &str = "exits";
 const STACKS_EXTENSION: &str = "stacks";
 const TOLERATED_EXTENSION: &str = "tolerated";
 const BLOCK_BYTES: usize = 64 << 10;
+
+/// All files that can have notes about a log.
+pub fn marks(log: &Path) -> [PathBuf; 3] {
+    [EXTENSION, STACKS_EXTENSION, TOLERATED_EXTENSION].map(|extension| log.with_extension(extension))
+}
 
 /// Notes that a process that wrote to a log has ended.
 pub fn mark_exit(log: &Path) -> io::Result<()> {

@@ -1,8 +1,10 @@
 //! Turns the server of each node into what the guardian starts: executable, arguments, environment, disk and clock.
 
+mod lacked;
+pub(crate) mod toolchains;
 mod upgrade;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -14,7 +16,9 @@ use machine::disk::Disk;
 use machine::guardian::{self, Account, NodeSignal, OpenExecutable, SpawnCommand};
 use machine::process::{Age, Processes};
 use parking_lot::Mutex;
-use targets::{Container, Launch, Node, NodeCommand, Server, Start, StopSignal, Target, Transport};
+use targets::{
+    Container, Executable, Launch, Node, NodeCommand, Server, Start, StopSignal, Target, Transport,
+};
 
 use super::containers::{Containers, fill_volumes};
 use super::host_names::HostNames;
@@ -43,6 +47,8 @@ pub(super) struct Launcher {
     main_nodes: Vec<NodeId>,
     /// Those of `--node-env`, for the nodes of all roles.
     extra_env: Vec<(String, String)>,
+    /// For the nodes without an image.
+    toolchains: Vec<(String, String)>,
     paths: RunPaths,
     short_path: ShortPath,
     /// The absolute path of the run, if its nodes may stop the faults.
@@ -120,6 +126,7 @@ impl Launcher {
             extra_env: variables
                 .map(|given| (given.name().to_owned(), configuration.with_secrets(given.value())))
                 .collect(),
+            toolchains: toolchains::of_user(),
             paths: paths.clone(),
             with_stop_faults: stop_faults::is_offered(plan).then_some(absolute),
             short_path,
@@ -339,7 +346,7 @@ impl Launcher {
         [&started.words[..], &self.command_with(started, launch).args, extra_args].concat()
     }
 
-    /// Its environment: minimal, and the same on every machine, unless the server adds to it.
+    /// Its environment. Of the user's it has only the places of programs, toolchains and caches.
     pub(super) fn environment(&self, launch: &Launch) -> Vec<(String, String)> {
         self.environment_with(&self.nodes[&launch.node], launch)
     }
@@ -351,6 +358,7 @@ impl Launcher {
 
         // Programs use the first of two variables with the same name, or the last.
         let mut all = BTreeMap::from(usual.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        all.extend(self.toolchains.clone());
 
         // An image has its own.
         if started.server.container().is_some() {
@@ -374,6 +382,28 @@ impl Launcher {
         ask_for_backtraces(&mut all, started.server.container().map(Arc::as_ref));
         all.insert(RUN_VARIABLE.to_owned(), self.paths.dir.display().to_string());
         all.into_iter().collect()
+    }
+
+    /// What the programs of the user lack that they have in a shell, for the `failure` of their first start. `None` if no node runs one.
+    pub(super) fn advice_on_environment(&self, failure: &str) -> Option<String> {
+        let next = self.next.lock().clone();
+        let runs_users_program = |launch: &&Launch| {
+            matches!(
+                self.nodes[&launch.node].server.executable(),
+                Executable::Named { .. } | Executable::Given(_)
+            )
+        };
+        let names = |launch| BTreeSet::from_iter(self.environment(launch).into_iter().map(|(name, _)| name));
+        let of_all = next.values().filter(runs_users_program).map(names).reduce(|all, own| &all & &own)?;
+
+        let of_user = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        Some(lacked::advice(&of_user.collect(), &of_all, failure))
+    }
+
+    /// The `files` of a node, as each of its builds has them.
+    pub(super) fn files_of_all_builds(&self, launch: &Launch) -> Vec<(PathBuf, String)> {
+        let builds = [&self.nodes, &self.newer].into_iter().filter_map(|nodes| nodes.get(&launch.node));
+        builds.flat_map(|started| self.command_with(started, launch).files).collect()
     }
 
     pub(super) fn command(&self, launch: &Launch) -> NodeCommand {

@@ -23,7 +23,7 @@ use nemesis::{Kind, Nemesis, scripts};
 
 use self::disks::Disks;
 pub(crate) use self::set_up::WrittenFiles;
-pub(crate) use self::storage::OWN_ENTRIES;
+pub(crate) use self::storage::own_entries;
 use super::RunCluster;
 use crate::plan::Plan;
 

@@ -33,7 +33,7 @@ impl RunCluster {
 
         for node in self.serving.iter().cycle() {
             let Err(failure) = self.write_through(node).await else { return Ok(()) };
-            self.all_alive()?;
+            self.all_alive().map_err(|error| self.with_lacked_variables(error))?;
 
             match failure.kind {
                 ProbeFailure::Malformed(_) => bail!("{}", failure.message),
@@ -274,8 +274,14 @@ impl RunCluster {
 
     /// `python3 -m app` and `npm start` look for the project in the working directory.
     fn advice_on_directory(&self, node: &NodeId) -> Option<String> {
-        const NOT_FOUND: [&str; 5] =
-            ["No module named", "Could not import module", "Cannot find module", "package.json", "go.mod"];
+        const NOT_FOUND: [&str; 6] = [
+            "No module named",
+            "Could not import module",
+            "Cannot find module",
+            "package.json",
+            "go.mod",
+            "`Cargo.toml`",
+        ];
         let is_described = self.target.configuration().folder().is_some() && !self.insides.contains_key(node);
         if !is_described || self.launcher.command(&self.launches[node]).directory.is_some() {
             return None;

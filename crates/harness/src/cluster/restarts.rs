@@ -59,7 +59,9 @@ impl RunCluster {
             let directory = self.paths.node(node);
             let mut written = self.logs.present(node);
             written.retain(|log| log.starts_with(&directory) && !log.starts_with(self.stored_data(node)));
-            written.extend(["stdout.exits", "stderr.exits"].map(|name| directory.join(name)));
+            written.extend(
+                crate::logs::output(&self.paths, node).iter().flat_map(|log| internal::output::marks(log)),
+            );
             written.push(self.launches[node].trace.clone());
 
             for file in written.iter().filter(|file| file.exists()) {
@@ -113,7 +115,7 @@ impl RunCluster {
             self.skip_logs(node);
             self.launcher.set_next(first.clone());
         }
-        self.initialize().await.map(drop)
+        self.start_all().await.map(drop)
     }
 
     /// Why a node is not ready, if that is so.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use futures_util::future::{Either, select, try_join, try_join_all};
 use history::{NodeId, Role};
 use machine::guardian::ExitStatus;
@@ -39,7 +39,21 @@ impl Progress {
 impl RunCluster {
     /// Starts all roles, and waits until they are ready. Returns the time by which the cluster has to serve.
     pub(crate) async fn initialize(&self) -> anyhow::Result<Deadline> {
+        self.start_all().await.map_err(|error| self.with_lacked_variables(error))
+    }
+
+    /// The same for nodes that have started before, and so lack no variable.
+    pub(super) async fn start_all(&self) -> anyhow::Result<Deadline> {
         self.admitted(Box::pin(self.start_with_retries())).await
+    }
+
+    /// Adds them to the message about a failed first start. An error with a type or a cause is one of the machine.
+    pub(super) fn with_lacked_variables(&self, error: anyhow::Error) -> anyhow::Error {
+        let message = error.downcast_ref::<String>().filter(|_| error.source().is_none());
+        match message.and_then(|message| self.launcher.advice_on_environment(message)) {
+            Some(advice) => anyhow!("{}.\n{advice}", error.to_string().trim_end().trim_end_matches('.')),
+            None => error,
+        }
     }
 
     async fn start_with_retries(&self) -> anyhow::Result<Deadline> {

@@ -16,7 +16,7 @@ use super::failure::{Failure, Key};
 use super::job::Job;
 use super::recording::Recorded;
 use super::trial::{Case, Evidence};
-use crate::cluster::reach::OWN_ENTRIES;
+use crate::cluster::reach::own_entries;
 use crate::judge::crash_state::{Circumstances, Retry};
 use crate::recorder::header;
 use crate::{digest, files};
@@ -55,11 +55,12 @@ impl Job<'_> {
             let copied = tree::copy(&self.cluster.stored_data(node), &draft.node(node).join("data"));
             copied.with_context(|| format!("cannot copy the data of {node}"))?;
 
+            let own = own_entries(&self.paths.node(node));
             for entry in files::entries(&self.paths.node(node)) {
                 let name = files::name(&entry);
                 let copy = draft.node(node).join(name);
                 match entry.symlink_metadata() {
-                    _ if OWN_ENTRIES.contains(&name) => {}
+                    _ if own.contains(&entry) => {}
                     Ok(metadata) if metadata.is_dir() => tree::copy(&entry, &copy)?,
                     Ok(metadata) if metadata.is_file() => _ = fs::copy(&entry, &copy)?,
                     Ok(metadata) if metadata.is_symlink() => symlink(fs::read_link(&entry)?, &copy)?,

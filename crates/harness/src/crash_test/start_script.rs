@@ -18,6 +18,7 @@ use machine::disk::tree;
 use targets::Start;
 
 use super::job::Job;
+use crate::cluster::launcher::toolchains;
 use crate::cluster::restarts::NodeStart;
 use crate::files;
 use crate::store::redact;
@@ -227,7 +228,9 @@ impl Job<'_> {
             *name = server.display().to_string();
         }
 
-        let variables = start.environment.iter().map(|(name, value)| words.of(&format!("{name}={value}")));
+        let variables = start.environment.iter().map(|variable @ (name, value)| {
+            toolchains::of_reader(variable).unwrap_or_else(|| words.of(&format!("{name}={value}")))
+        });
         let variables = variables.collect::<Vec<_>>().join(" ");
         let mut command = Vec::from_iter(arguments.iter().map(|argument| words.of(argument)));
 

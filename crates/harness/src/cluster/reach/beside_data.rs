@@ -9,7 +9,7 @@ use history::NodeId;
 use machine::process::ServerLocation;
 
 use super::no_data::NoData;
-use super::storage::{OWN_ENTRIES, Storage, changed_files, names, relative};
+use super::storage::{Storage, changed_files, names, own_entries, relative};
 use crate::cluster::RunCluster;
 use crate::digest;
 
@@ -61,7 +61,7 @@ impl RunCluster {
         for node in &self.nodes {
             let directory = self.paths.node(node);
             let no_data = NoData::of(self, node);
-            for file in changed_files(&directory, UNIX_EPOCH, &OWN_ENTRIES.map(|name| directory.join(name))) {
+            for file in changed_files(&directory, UNIX_EPOCH, &own_entries(&directory)) {
                 let path = relative(&file, &directory);
                 if no_data.why(&path, &file).is_none() {
                     all.insert((node.clone(), path), digest::of_file(&file).ok());

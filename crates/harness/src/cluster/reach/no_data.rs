@@ -25,6 +25,8 @@ const SAMPLE_BYTES: u64 = 4096;
 /// `/var/cache` or `/var/log` says nothing: servers are configured to keep their write-ahead logs there.
 const CACHE_FOLDERS: [&str; 5] =
     ["go-build", "hsperfdata_", ".npm", "node-compile-cache", "v8-compile-cache"];
+/// Where the command `go` counts its own uses, as it does under `go run` for as long as the server runs.
+const GO_COUNTERS: &str = "go/telemetry";
 /// Java unpacks native libraries at each start.
 const CACHE_EXTENSIONS: [&str; 2] = ["pyc", "so"];
 
@@ -94,6 +96,7 @@ fn is_cache(name: &Path) -> bool {
         |part: &OsStr| CACHE_FOLDERS.iter().any(|cache| part.to_string_lossy().starts_with(cache));
 
     name.iter().any(is_cache_folder)
+        || name.ancestors().any(|folder| folder.ends_with(GO_COUNTERS))
         || name.extension().is_some_and(|extension| CACHE_EXTENSIONS.iter().any(|cache| extension == *cache))
 }
 
@@ -130,6 +133,8 @@ mod tests {
             ("/var/log/nginx/access.log", "GET /\n", true),
             ("/var/log/db/appendonly.aof", "set a 1\n", false),
             ("/srv/wal.log", "set a 1\n", false),
+            ("/run/.config/go/telemetry/local/go.v1.count", "\0", true),
+            ("/srv/telemetry/wal", "\0", false),
             ("logs/server.log", "started\n", true),
             ("data/log/wal.log", "set a 1\n", false),
         ] {

@@ -8,7 +8,7 @@ use history::RunPaths;
 use machine::procfs;
 
 use super::no_data::NoData;
-use super::storage::{OWN_ENTRIES, canonical, changed_files, has_changed, relative};
+use super::storage::{canonical, changed_files, has_changed, own_entries, relative};
 use crate::cluster::{COMMAND_TOOLS, RunCluster, assertions};
 use crate::logs::output;
 use crate::{digest, files};
@@ -95,7 +95,7 @@ impl RunCluster {
 
         own.extend([files::STATE_FOLDER, COMMAND_TOOLS, assertions::FOLDER].map(|name| paths.dir.join(name)));
         own.push(history::assertions::path(paths));
-        own.extend(self.nodes.iter().flat_map(|node| OWN_ENTRIES.map(|name| paths.node(node).join(name))));
+        own.extend(self.nodes.iter().flat_map(|node| own_entries(&paths.node(node))));
         own.extend(self.jobs.iter().flat_map(|job| output(paths, &job.id)));
         own
     }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Instant, SystemTime};
 
 use history::NodeId;
+use internal::output;
 use machine::disk::{FileUse, Undone};
 use machine::procfs;
 use nemesis::{Kind, Nemesis};
@@ -16,17 +17,21 @@ use walkdir::{DirEntry, WalkDir};
 
 use super::Unreached;
 use super::no_data::{Exemption, NoData, is_lock};
-use crate::cluster::RunCluster;
 use crate::cluster::containers::is_of_command;
+use crate::cluster::{RunCluster, assertions};
 use crate::files;
 
 /// The number of files that a message names.
 const NAMED_FILES: usize = 4;
 /// The same for a list that the user should check.
 const LISTED_FILES: usize = 20;
+
 /// The entries of a node's directory that belong to shakedown.
-pub(crate) const OWN_ENTRIES: [&str; 6] =
-    ["data", "disk", "disk.removed", "clock", "stdout.exits", "stderr.exits"];
+pub(crate) fn own_entries(directory: &Path) -> Vec<PathBuf> {
+    let marks = ["stdout.log", "stderr.log"].map(|log| output::marks(&directory.join(log)));
+    let others = ["data", "disk", "disk.removed", "clock"].map(|name| directory.join(name));
+    others.into_iter().chain(marks.into_iter().flatten()).collect()
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Storage {
@@ -278,10 +283,18 @@ fn changed_outside(cluster: &RunCluster, node: &NodeId, since: SystemTime) -> Ve
     };
 
     // Of the rest of the machine only the files are known that the node has open.
-    let skipped = [&directory, Path::new("/proc"), Path::new("/sys")];
+    let assertions = canonical(cluster.paths.dir.join(assertions::FOLDER));
+    let skipped = [&directory, &assertions, Path::new("/proc"), Path::new("/sys")];
     let is_elsewhere = |file: &PathBuf| !skipped.iter().any(|root| file.starts_with(root));
     let elsewhere = open_files(cluster, node).into_iter().map(|(_, file)| file).filter(is_elsewhere);
-    let mut on_machine = changed_files(&directory, since, &OWN_ENTRIES.map(|name| directory.join(name)));
+    let mut on_machine = changed_files(&directory, since, &own_entries(&directory));
+
+    // An upgrade writes the `files` of its build during the load.
+    for (name, text) in cluster.launcher.files_of_all_builds(&cluster.launches[node]) {
+        on_machine.retain(|file| {
+            *file != directory.join(&name) || !fs::read(file).is_ok_and(|now| now == text.as_bytes())
+        });
+    }
     on_machine.extend(elsewhere.filter(|file| has_changed(file, since)));
 
     // Test commands change their state all the time.
@@ -353,5 +366,25 @@ fn first_names(files: &BTreeSet<PathBuf>, limit: usize) -> String {
     match files.len().saturating_sub(limit) {
         0 => named,
         more => format!("{named} and {more} more"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notes_about_the_logs_of_a_node_are_not_its_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let logs = ["stderr.log", "stdout.log"].map(|name| dir.path().join(name));
+        for log in &logs {
+            fs::write(log, "started\n").unwrap();
+            [output::mark_exit, output::mark_stacks, output::mark_tolerance]
+                .iter()
+                .for_each(|mark| mark(log).unwrap());
+        }
+
+        let changed = changed_files(dir.path(), SystemTime::UNIX_EPOCH, &own_entries(dir.path()));
+        assert_eq!(BTreeSet::from_iter(changed), logs.into());
     }
 }
