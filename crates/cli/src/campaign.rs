@@ -105,7 +105,7 @@ struct PlanOptions {
     fail_fast: bool,
     #[command(flatten)]
     access: AccessArguments,
-    /// Load an existing cluster on other machines, as for `run`
+    /// Accept addresses that may lead to other machines, as for `run`
     #[arg(long)]
     yes: bool,
     /// The workloads, separated by commas [default: that of `run`]

@@ -48,7 +48,7 @@ pub(super) struct Args {
     /// What connects the nodes, if this machine lacks the network of the run: `links` or `switch` [default: that of the run]
     #[arg(long)]
     net: Option<Named<Net>>,
-    /// Load an existing cluster on other machines, as for `run`
+    /// Accept addresses that may lead to other machines, as for `run`
     #[arg(long)]
     yes: bool,
     /// The directory for run directories [default: that of the run]

@@ -35,7 +35,7 @@ pub(super) struct Args {
     access: AccessArguments,
     #[command(flatten)]
     commands: CommandOptions,
-    /// Use an existing cluster on other machines, as for `run`
+    /// Accept addresses that may lead to other machines, as for `run`
     #[arg(long)]
     yes: bool,
 }

@@ -78,4 +78,9 @@ impl HostAddress {
         let host_bits = u32::MAX.checked_shr(self.prefix.into()).unwrap_or(0);
         self.ip.to_bits() & !host_bits..=self.ip.to_bits() | host_bits
     }
+
+    /// Whether the subnet of another address is a part of its own.
+    pub fn contains(self, other: Self) -> bool {
+        self.prefix <= other.prefix && self.subnet().contains(&other.ip.to_bits())
+    }
 }

@@ -104,6 +104,13 @@ impl Action {
         })
     }
 
+    pub(super) fn commands(&self) -> impl Iterator<Item = &Words> {
+        self.0.iter().filter_map(|step| match &step.call {
+            Call::Command(words) => Some(words),
+            Call::Http(_) => None,
+        })
+    }
+
     /// An error at its place in the file.
     pub(super) fn mistake(&self, reason: &str) -> TextError {
         let at = self.templates().into_iter().flatten().next().map(Spanned::span);

@@ -74,7 +74,7 @@ pub(super) fn urls(description: &Description) -> Vec<(&Template, Option<Range<us
 }
 
 /// All actions of a description, each with the placeholders of its place.
-fn actions(description: &Description) -> impl Iterator<Item = (&Action, &'static [&'static str])> {
+pub(super) fn actions(description: &Description) -> impl Iterator<Item = (&Action, &'static [&'static str])> {
     let members = description.members.iter();
     let members =
         members.flat_map(|members| [&members.list].into_iter().chain(&members.add).chain(&members.remove));

@@ -99,6 +99,10 @@ impl Configuration for System {
         &self.description.role.notes
     }
 
+    fn programs_on_machine(&self) -> Vec<&'static str> {
+        [self.all_programs_on_machine(), self.started().all_programs_on_machine()].concat()
+    }
+
     fn command_words(&self) -> Vec<String> {
         let started = self.started();
         started.words(started.description.command.get_ref(), &started.common())

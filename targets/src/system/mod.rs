@@ -25,6 +25,7 @@ mod installers;
 mod joins;
 mod keys;
 mod misplaced_keys;
+mod on_machine;
 mod operations;
 mod other_checkout;
 mod placeholders;

@@ -101,7 +101,7 @@ pub(super) const OF_CLUSTER: &[&str] = &["ip", "peers", "peers...", "peers.count
 /// * `{ip}`: The IP address at which this client reaches its node.
 /// * `{host}`: The host name of an existing node; otherwise the same as `{ip}`.
 /// * `{addresses}`: For each node, the address that it advertises and the address at which this client reaches it:
-///   `10.99.0.1=127.3.4.101,…`. This is for drivers that discover nodes. It is empty at the greeting.
+///   `198.51.100.1=127.3.4.101,…`. This is for drivers that discover nodes. It is empty at the greeting.
 /// * `{timeout_ms}`: The `request_timeout` in milliseconds.
 /// * `{run}`: A name that no other run has. It is `shakedown-0` at the greeting.
 pub(super) const OF_CLIENT: &[&str] =

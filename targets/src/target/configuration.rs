@@ -68,6 +68,11 @@ pub trait Configuration: Send + Sync {
         &[]
     }
 
+    /// The programs that it runs outside the network of the nodes, as a message names them.
+    fn programs_on_machine(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
+
     /// The arguments of a node, as far as they may name files of the tested build. Placeholders whose values
     /// differ between nodes keep their names.
     fn command_words(&self) -> Vec<String> {

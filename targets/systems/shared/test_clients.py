@@ -68,7 +68,7 @@ class Nats(unittest.TestCase):
             "nats.js": SimpleNamespace(JetStreamContext=object),
             "nats.js.errors": SimpleNamespace(**{kind.__name__: kind for kind in errors}),
         }
-        addresses = ",".join(["10.99.0.1=127.0.0.1"] * self.nodes)
+        addresses = ",".join(["198.51.100.1=127.0.0.1"] * self.nodes)
         return answer("nats", ["127.0.0.1:4222", "confirmed", refusals, self.creator, addresses, "last"], drivers, operation)
 
     def test_every_node_has_a_replica_up_to_the_limit(self) -> None:

@@ -239,8 +239,7 @@ impl Block {
     pub(super) fn arguments(&self, campaign: &Campaign) -> anyhow::Result<Arguments> {
         let mut further = campaign.typed.over(&self.further_options(campaign)?);
         if self.crashes {
-            // The command line gives these to all blocks, and a sweep rejects them.
-            further.yes = false;
+            // The command line gives this to all blocks, and a sweep rejects it.
             further.options.accept_missing.clear();
         }
         ensure!(

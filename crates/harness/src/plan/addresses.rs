@@ -1,8 +1,13 @@
-//! A cluster that runs already may serve others: a run says which addresses it loads and how much, and needs the consent of the
-//! user for those of other machines.
+//! A run needs the consent of the user wherever it may reach another machine: at the addresses of an existing cluster, and at the
+//! fixed addresses of a Compose file. An existing cluster may serve others, so a run also says which addresses it loads and how much.
 
+use anyhow::Context;
+use internal::cluster::HostAddress;
 use internal::text::count;
+use machine::links::vacant_subnets;
+use nemesis::Kind;
 use targets::Node;
+use targets::system::is_description;
 
 use super::Plan;
 use crate::exit::usage;
@@ -10,6 +15,8 @@ use crate::store::redact;
 
 /// Rejects a plan that loads other machines. The caller has asked the user for `--yes`, and has no connection yet.
 pub fn check(plan: &Plan, has_consent: bool) -> anyhow::Result<()> {
+    check_compose(plan, has_consent)?;
+
     let listed = plan.nodes.iter().filter_map(Node::fixed_address);
     let remote: Vec<&str> = listed.filter(|address| !is_local(address)).collect();
     if let Some(addresses) = joined(plan).filter(|_| plan.commands.is_some() && !has_consent) {
@@ -24,6 +31,48 @@ pub fn check(plan: &Plan, has_consent: bool) -> anyhow::Result<()> {
         shown(plan, &remote),
         if remote.len() == 1 { "is" } else { "are" }
     )))
+}
+
+/// Rejects a plan in which a program on the machine could follow a fixed address to a real host.
+pub(super) fn check_compose(plan: &Plan, has_consent: bool) -> anyhow::Result<()> {
+    if has_consent || !may_have_fixed(plan) {
+        return Ok(());
+    }
+
+    // The nodes keep the addresses of a baseline. What is wrong with that build is reported when it is needed.
+    let baseline = plan.options.baseline.as_deref().filter(|build| is_description(build));
+    let baseline = baseline.and_then(|build| plan.other_build(build, "--baseline").ok());
+    let mut nodes = [plan.nodes.clone(), plan.target.jobs()].concat();
+    let mut programs = plan.target.configuration().programs_on_machine();
+    if let Some(baseline) = &baseline {
+        nodes.extend(baseline.nodes_and_jobs());
+        programs.extend(baseline.target.configuration().programs_on_machine());
+    }
+    programs.extend(plan.has_faults(|kind| kind == Kind::Command).then_some("the commands of faults"));
+
+    let services = nodes.iter().filter_map(Node::container).map(|container| &container.service);
+    let fixed = Vec::from_iter(services.flat_map(|service| &service.addresses).copied());
+    if fixed.is_empty() || programs.is_empty() {
+        return Ok(());
+    }
+
+    let vacant = vacant_subnets().context("cannot read the routes of this machine")?;
+    refusal(&fixed, &vacant, &internal::lists::distinct(programs)).map_or(Ok(()), |text| Err(usage(text)))
+}
+
+/// All hosts of a run get addresses in the subnet of each fixed one, so that whole subnet has to be vacant.
+fn refusal(fixed: &[HostAddress], vacant: &[HostAddress], programs: &[&str]) -> Option<String> {
+    let exposed = fixed.iter().find(|address| !vacant.iter().any(|subnet| subnet.contains(**address)))?;
+    let repair =
+        vacant.first().map(|subnet| format!("move its subnet into {}/{}, or ", subnet.ip, subnet.prefix));
+
+    Some(format!(
+        "the Compose file has the fixed address {}. Outside the run it may be that of a real host, which {} could reach from this \
+         machine: {}add --yes if no such program connects to an address that a node tells it",
+        exposed.ip,
+        programs.join(" and "),
+        repair.unwrap_or_default()
+    ))
 }
 
 /// Whether an address `HOST:PORT` is certainly that of this machine. Names are not looked up.
@@ -47,6 +96,13 @@ fn shown(plan: &Plan, addresses: &[&str]) -> String {
         if is_secret { format!("{node} (from the environment)") } else { address.to_owned() }
     });
     shown.collect::<Vec<_>>().join(", ")
+}
+
+/// Whether the Compose file of a plan or of its baseline may have fixed addresses.
+pub(super) fn may_have_fixed(plan: &Plan) -> bool {
+    let jobs = plan.target.jobs();
+    let mut containers = plan.nodes.iter().chain(&jobs).filter_map(Node::container);
+    containers.any(|container| !container.service.addresses.is_empty() || plan.options.baseline.is_some())
 }
 
 /// The addresses that a run loads, and how much; `None` for a cluster that the run starts.
@@ -87,6 +143,19 @@ mod tests {
         let expected = "127.0.0.1:80, 192.0.2.1:80 with 5 operations per second by 6 clients for 30 s";
         assert_eq!(load(&planned).as_deref(), Some(expected));
         assert!(planned.schedule.iter().all(|fault| fault.kind == "custom:restart"));
+    }
+
+    #[test]
+    fn fixed_addresses_need_consent_unless_their_whole_subnet_is_vacant() {
+        let address = |ip: [u8; 4], prefix| HostAddress { ip: ip.into(), prefix };
+        let vacant = [address([198, 51, 100, 0], 24)];
+        let refusal =
+            |fixed| refusal(&[address([198, 51, 100, 9], 28), fixed], &vacant, &["the client program"]);
+
+        assert_eq!(refusal(address([198, 51, 100, 20], 24)), None);
+        assert!(refusal(address([198, 51, 100, 20], 16)).is_some());
+        expect_test::expect!["the Compose file has the fixed address 172.28.0.2. Outside the run it may be that of a real host, which the client program could reach from this machine: move its subnet into 198.51.100.0/24, or add --yes if no such program connects to an address that a node tells it"]
+            .assert_eq(&refusal(address([172, 28, 0, 2], 24)).unwrap());
     }
 
     #[test]

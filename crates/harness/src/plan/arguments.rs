@@ -90,7 +90,7 @@ pub struct Arguments {
     /// Check the history during the run and end the load at the first violation. With few cores this slows the cluster down
     #[arg(long)]
     pub fail_fast: bool,
-    /// Load an existing cluster on other machines. Without it, a run accepts only addresses of this machine
+    /// Accept addresses that may lead to other machines: those of an existing cluster, and the fixed ones of a Compose file
     #[arg(long)]
     pub yes: bool,
     /// Print what would be run, and which events faults can wait for. Nothing is started

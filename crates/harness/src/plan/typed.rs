@@ -79,11 +79,12 @@ fn of_arguments(given: &Arguments, plan: &Plan) -> Demands {
         labels: _,
     } = given;
 
+    let starts_all = plan.nodes.iter().all(|node| node.server.is_some());
     let mut all = vec![
         ("rate", rate.as_deref().copied().filter(|rate| *rate > 0.0).map(Demand::Rate)),
         (
             "yes",
-            unmet_if(plan.nodes.iter().all(|node| node.server.is_some()), "the run starts its own nodes"),
+            unmet_if(starts_all && !super::addresses::may_have_fixed(plan), "the run starts its own nodes"),
         ),
         ("jobs", jobs.map(Demand::Jobs)),
         ("states", states.map(Demand::States)),

@@ -48,7 +48,7 @@ use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-pub use self::switch::Addresses;
+pub use self::switch::{Addresses, vacant_subnets};
 use crate::process::{Processes, Registry};
 use entrance::Listener;
 use proxy::{Attribution, Proxy, Upstream};

@@ -14,6 +14,7 @@ use std::mem::MaybeUninit;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::{AsRawFd, OwnedFd};
 
+use internal::cluster::HostAddress;
 use libc::{
     IFA_ADDRESS, IFA_LOCAL, IFLA_ADDRESS, IFLA_IFNAME, IFLA_INFO_DATA, IFLA_INFO_KIND, IFLA_LINKINFO,
     IFLA_NET_NS_FD, NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_EXCL, NLM_F_REQUEST,
@@ -37,6 +38,8 @@ const ALL_STATES: u32 = u32::MAX;
 const HEADER_BYTES: usize = 16;
 /// `ifinfomsg`.
 const LINK_BYTES: usize = 16;
+/// `rtmsg`.
+const ROUTE_BYTES: usize = 12;
 /// `inet_diag_msg`.
 const SOCKET_BYTES: usize = 72;
 /// The kernel fills at most 32 KiB per datagram of a dump.
@@ -100,6 +103,13 @@ impl Interfaces {
         let destination = attribute(libc::RTA_DST, &address.octets());
         let interface = attribute(libc::RTA_OIF, &self.index("lo")?.to_ne_bytes());
         self.ask(libc::RTM_NEWROUTE, CREATE, &[&network, &kind, &[0; 4], &destination, &interface])
+    }
+
+    /// The IPv4 networks to which the routes of all tables deliver packets. The machine's own addresses are among them.
+    pub(crate) fn destinations(&self) -> io::Result<Vec<HostAddress>> {
+        let question =
+            request(libc::RTM_GETROUTE, NLM_F_DUMP, &[&[libc::AF_INET as u8], &[0; ROUTE_BYTES - 1]]);
+        dump(&self.0, &question, destination)
     }
 
     fn ask(&self, kind: u16, flags: libc::c_int, parts: &[&[u8]]) -> io::Result<()> {
@@ -176,22 +186,48 @@ impl SockDiag {
     }
 
     fn in_state(&self, state: u32) -> io::Result<Vec<Connection>> {
-        let (socket, mut found) = (self.0.lock(), Vec::new());
-        'families: for family in [libc::AF_INET, libc::AF_INET6] {
-            let mut part = ask(&socket, &question(family, NLM_F_DUMP, 1 << state, [NO_PEER; 2]))?;
-            while !part.is_empty() {
-                for (kind, body) in messages(&part) {
-                    match kind {
-                        NLMSG_DONE => continue 'families,
-                        // No acknowledgement was requested, so this is an error.
-                        NLMSG_ERROR => return result(body).and(Err(io::ErrorKind::InvalidData.into())),
-                        _ => found.extend(connection(body)),
-                    }
-                }
-                part = receive(&socket)?;
-            }
+        let socket = self.0.lock();
+        let mut found = Vec::new();
+        for family in [libc::AF_INET, libc::AF_INET6] {
+            found.extend(dump(&socket, &question(family, NLM_F_DUMP, 1 << state, [NO_PEER; 2]), connection)?);
         }
         Ok(found)
+    }
+}
+
+/// Sends a request for a dump, and reads each message of its answer.
+fn dump<T>(socket: &OwnedFd, request: &[u8], read: fn(&[u8]) -> Option<T>) -> io::Result<Vec<T>> {
+    let mut found = Vec::new();
+    let mut part = ask(socket, request)?;
+    while !part.is_empty() {
+        for (kind, body) in messages(&part) {
+            match kind {
+                NLMSG_DONE => return Ok(found),
+                // No acknowledgement was requested, so this is an error.
+                NLMSG_ERROR => return result(body).and(Err(io::ErrorKind::InvalidData.into())),
+                _ => found.extend(read(body)),
+            }
+        }
+        part = receive(socket)?;
+    }
+    Ok(found)
+}
+
+/// The network of a route; `None` for a default route, and for one that discards its packets.
+fn destination(body: &[u8]) -> Option<HostAddress> {
+    let (&[family, prefix, _, _, _, _, _, kind, ..], mut attributes) =
+        body.split_first_chunk::<ROUTE_BYTES>()?;
+    if i32::from(family) != libc::AF_INET || ![libc::RTN_UNICAST, libc::RTN_LOCAL].contains(&kind) {
+        return None;
+    }
+
+    loop {
+        let (length, rest) = attributes.split_first_chunk()?;
+        let (name, value) = rest.split_first_chunk()?;
+        if u16::from_ne_bytes(*name) == libc::RTA_DST {
+            return Some(HostAddress { ip: Ipv4Addr::from(*value.first_chunk::<4>()?), prefix });
+        }
+        attributes = attributes.get(usize::from(u16::from_ne_bytes(*length)).max(1).next_multiple_of(4)..)?;
     }
 }
 
@@ -334,5 +370,11 @@ mod tests {
         // No interface has this number.
         let error = Interfaces::open().unwrap().set_flags(u32::MAX >> 1, libc::IFF_UP).unwrap_err();
         assert!(matches!(error.raw_os_error(), Some(libc::ENODEV | libc::EPERM)), "{error}");
+    }
+
+    #[test]
+    fn routes_of_the_local_table_are_listed() {
+        let loopback = HostAddress { ip: Ipv4Addr::new(127, 0, 0, 0), prefix: 8 };
+        assert!(Interfaces::open().unwrap().destinations().unwrap().contains(&loopback));
     }
 }

@@ -106,6 +106,7 @@ fn plan(merged: Merged) -> anyhow::Result<Plan> {
     let mut plan = draft(merged)?;
     aims::check(&plan, &written, origin != Origin::Typed)?;
     if plan.sweep.is_some() {
+        addresses::check_compose(&plan, may_load)?;
         return sweep::plan(plan, origin == Origin::Typed);
     }
     if has_default {

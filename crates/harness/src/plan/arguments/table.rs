@@ -84,7 +84,7 @@ impl Group for Arguments {
         adder.single("extend", &[RunOnly, RunSize], extend, &other.extend);
         adder.flag("fail-fast", &[RunSize], fail_fast, other.fail_fast);
         adder.single("expect", &[StartedNodes], expect, &other.expect);
-        adder.flag("yes", &[RunOnly], yes, other.yes);
+        adder.flag("yes", &[], yes, other.yes);
         adder.single("out", &[], out, &other.out);
         adder.flag("dry-run", &[], dry_run, other.dry_run);
         adder.flag("verbose", &[], verbose, other.verbose);

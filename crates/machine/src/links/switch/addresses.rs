@@ -1,7 +1,7 @@
 //! The addresses of the hosts on a switch. They exist only in the namespaces of the run.
 //!
-//! Without fixed addresses there is one subnet. With them, every host gets an address in each of their subnets, because
-//! servers often accept connections only from there.
+//! Without fixed addresses there is one [vacant subnet](super::subnets). With them, every host gets an address in each of their subnets,
+//! because servers often accept connections only from there.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,7 +10,7 @@ use std::net::Ipv4Addr;
 use history::NodeId;
 use internal::cluster::HostAddress;
 
-const USUAL_SUBNET: HostAddress = HostAddress { ip: Ipv4Addr::new(10, 99, 0, 0), prefix: 24 };
+use super::subnets;
 
 /// The addresses of hosts. The first one of each is that of its host names.
 pub type Addresses = BTreeMap<NodeId, Vec<HostAddress>>;
@@ -22,7 +22,9 @@ pub(super) fn assign(nodes: &[NodeId], others: &[NodeId], fixed: &Addresses) -> 
 
     // Under Docker the first address of a subnet is the machine's.
     taken.extend(subnets.iter().map(|address| address.subnet().start() + 1));
-    subnets.extend(subnets.is_empty().then_some(USUAL_SUBNET));
+    if subnets.is_empty() {
+        subnets.push(subnets::choose()?);
+    }
 
     let mut all = Addresses::new();
     for host in nodes.iter().chain(others) {
@@ -56,7 +58,7 @@ pub(super) fn beside(own: &[HostAddress], other: HostAddress) -> Ipv4Addr {
 
 /// A small subnet may have no room for the hosts that its file does not know.
 fn widened(address: HostAddress) -> HostAddress {
-    HostAddress { prefix: address.prefix.min(USUAL_SUBNET.prefix), ..address }
+    HostAddress { prefix: address.prefix.min(subnets::PREFIX), ..address }
 }
 
 #[cfg(test)]
@@ -75,11 +77,20 @@ mod tests {
 
     #[test]
     fn every_host_is_in_every_subnet_and_its_fixed_address_comes_first() {
-        assert_eq!(assigned(&[]), ["10.99.0.1/24", "10.99.0.2/24", "10.99.0.254/24"]);
         assert_eq!(assigned(&[("b", [10, 1, 0, 2], 16)]), ["10.1.0.3/16", "10.1.0.2/16", "10.1.255.254/16"]);
         assert_eq!(
             assigned(&[("a", [10, 1, 0, 9], 24), ("b", [10, 2, 0, 2], 30)]),
             ["10.1.0.9/24 10.2.0.3/24", "10.2.0.2/24 10.1.0.2/24", "10.1.0.254/24 10.2.0.254/24"]
         );
+    }
+
+    #[test]
+    fn without_fixed_addresses_all_hosts_are_in_a_range_for_documentation() {
+        let hosts = Vec::from_iter((1..=254).map(NodeId::numbered));
+        let (nodes, others) = hosts.split_at(251);
+        let all = assign(nodes, others, &Addresses::new()).unwrap();
+
+        assert!(all.values().flatten().all(|address| address.ip.is_documentation()));
+        assert_eq!(all[&nodes[0]][0].ip.octets()[3], 1);
     }
 }

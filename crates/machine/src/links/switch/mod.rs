@@ -23,6 +23,7 @@ mod conversations;
 mod forward;
 mod frame;
 mod published;
+mod subnets;
 
 use std::collections::{BTreeSet, HashMap};
 use std::io;
@@ -39,6 +40,7 @@ use tokio::task::JoinSet;
 pub use self::addresses::Addresses;
 pub(super) use self::backoff::Backoffs;
 use self::frame::PROBE_PORT;
+pub use self::subnets::vacant_subnets;
 use super::table::Table;
 use crate::guardian::commands_host;
 use crate::links::netlink::SockDiag;
