@@ -7,7 +7,7 @@ use harness::exit::{self, usage};
 use harness::plan::{self, AccessArguments, Arguments, Options, Plan, target_of_file, typed};
 use harness::{files, print};
 use machine::doctor::{Probe, Purpose};
-use nemesis::{Kind, Nemesis};
+use nemesis::{Event, Kind, Nemesis};
 use targets::{Diagnosis, Executable, Target};
 
 #[derive(Debug, clap::Args)]
@@ -68,8 +68,10 @@ pub(super) fn main(args: &Args) -> anyhow::Result<u8> {
         || targets
             .iter()
             .any(|target| has_image(&**target) || target.parts().iter().any(|(_, part)| has_image(*part)));
+    let aims_at_code = faults.iter().filter_map(Nemesis::trigger).any(|trigger| trigger.event == Event::Code);
     let is_needed = |probe: &Probe| {
         probe.purpose == Purpose::EveryRun
+            || aims_at_code && probe.purpose == Purpose::Sites
             || has_images && probe.purpose == Purpose::Images
             || kinds.iter().any(|kind| kind.needs_mechanism(probe.purpose))
     };

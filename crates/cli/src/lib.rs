@@ -150,6 +150,7 @@ pub fn main(server: Server) -> u8 {
         );
         if !is_child {
             shortage::exit_at_shortage(exit::INFRASTRUCTURE);
+            machine::guardian::end_leftovers();
         }
         perform(command)
     });

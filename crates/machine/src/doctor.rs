@@ -25,6 +25,7 @@ use crate::links::SockDiag;
 use crate::links::{FaultId, Link, Links, Rule};
 use crate::process::Processes;
 use crate::procfs::{self, Identity, TaskCount};
+use crate::tracer::{Arming, ProgramFile};
 use crate::wait::until;
 use crate::{Answer, EventSink};
 
@@ -59,6 +60,8 @@ pub enum Purpose {
     EveryRun,
     Pauses,
     Clocks,
+    /// Breakpoints at places in the code.
+    Sites,
     Disks,
     Switch,
     /// Programs that refuse root. The other tests use user namespaces where they need them.
@@ -119,7 +122,7 @@ const PARENT_DEATH: Mechanism = Mechanism {
     name: "parent-death signal",
     used_for: "every run: nodes do not survive a killed guardian",
     purpose: Purpose::EveryRun,
-    remedy: "a sandbox may forbid prctl; end leftover nodes by hand after a crash of the suite",
+    remedy: "a sandbox may forbid prctl; the next command ends the nodes that a killed run has left",
 };
 const LOOPBACK: Mechanism = Mechanism {
     name: "loopback",
@@ -139,6 +142,14 @@ const CLOCK: Mechanism = Mechanism {
     purpose: Purpose::Clocks,
     remedy: "needs x86-64 and ptrace of own children: set kernel.yama.ptrace_scope to 0 or 1; give a container \
              SYS_PTRACE, or a seccomp profile that allows ptrace",
+};
+const SITES: Mechanism = Mechanism {
+    name: "sites",
+    used_for: "faults at places in the code: the walk, the sweep, `@code`, and ",
+    purpose: Purpose::Sites,
+    remedy: "needs x86-64 and ptrace of own children: set kernel.yama.ptrace_scope to 0 or 1; give a container \
+             SYS_PTRACE, or a seccomp profile that allows ptrace\n\
+             if the kernel forbids changes of code, boot it with proc_mem.force_override=ptrace",
 };
 const FUSE: Mechanism = Mechanism {
     name: "disks (FUSE)",
@@ -186,6 +197,7 @@ pub fn examine(guardian: &(dyn Fn() -> Command + Sync)) -> Answer<'_, Vec<Probe>
         probes.push(LOOPBACK.found(loopback()));
         probes.push(SOCK_DIAG.found(sock_diag()));
         probes.push(CLOCK.found(clock(guardian()).await));
+        probes.push(SITES.found(sites(guardian()).await));
         probes.push(FUSE.found(try_disk(guardian()).await));
         probes.push(SWITCH.found(switch(guardian()).await.map_err(Failure::from)));
         probes.push(USER_NAMESPACES.found(user_namespaces(guardian()).await));
@@ -264,7 +276,23 @@ fn loopback() -> ProbeResult {
     Ok(format!("bound {address}"))
 }
 
+/// Without the module `tcp_diag`, the kernel answers each lookup as if the socket did not exist. No node would seem to listen then.
+///
+/// # Errors
+/// When a socket that listens is not found.
+pub fn require_tcp_diag() -> io::Result<()> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    if SockDiag::open()?.listens(listener.local_addr()?)? {
+        return Ok(());
+    }
+    Err(io::Error::other(
+        "this kernel does not show TCP sockets through NETLINK_SOCK_DIAG, so no run can see whether a node listens; \
+         load its module with `sudo modprobe tcp_diag`, for a container on the host",
+    ))
+}
+
 fn sock_diag() -> ProbeResult {
+    require_tcp_diag()?;
     match finds_own_connection().map_err(|error| format!("cannot ask the kernel for a socket: {error}"))? {
         true => Ok("found the process behind a connection".into()),
         false => Err("the process behind an open connection is not found".into()),
@@ -300,6 +328,31 @@ async fn clock(guardian: Command) -> ProbeResult {
     let seen = probe::send(&processes, &idler(), &clock, Area::Wall, &skew).await;
     processes.shutdown().await?;
     Ok(format!("a process read a clock that is off by {}", seen?))
+}
+
+/// Traces a running process as a run does before its load, which includes a write to its code.
+async fn sites(guardian: Command) -> ProbeResult {
+    let (guardian, _events) = Guardian::start(guardian)?;
+    let tried = try_sites(&guardian).await;
+    guardian.shutdown().await?;
+    tried
+}
+
+async fn try_sites(guardian: &Guardian) -> ProbeResult {
+    let pid = start_idler(guardian, None).await?.pid;
+
+    // The kernel maps the program only after the point at which the start has succeeded.
+    until(LIMIT, || procfs::code_of_program(pid).is_ok()).await;
+    let code = procfs::code_of_program(pid)?;
+    let list = guardian.list_sites(code.iter().map(|mapping| (mapping.offset, 0)).collect()).await?;
+
+    let file = ProgramFile::of_process(pid)?;
+    let arming =
+        Arming { file, list, round: 0, watched: Vec::new(), holding: Vec::new(), hold_limit: Duration::ZERO };
+    match guardian.arm(&idler(), arming).await? {
+        None => Ok("traced a running process, and wrote to its code".into()),
+        Some(reason) => Err(format!("a node would get none, because {reason}").into()),
+    }
 }
 
 /// Processes whose events are not read.

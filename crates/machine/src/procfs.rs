@@ -103,7 +103,7 @@ fn text(pid: i32, file: &str) -> Option<String> {
     Some(String::from_utf8_lossy(&fs::read(format!("/proc/{pid}/{file}")).ok()?).into_owned())
 }
 
-fn parsed<T: FromRead>(pid: i32, file: &str) -> Option<T> {
+pub(crate) fn parsed<T: FromRead>(pid: i32, file: &str) -> Option<T> {
     T::from_read(text(pid, file)?.as_bytes()).ok()
 }
 
@@ -135,7 +135,7 @@ pub(crate) fn vdso(pid: i32) -> Option<Range<u64>> {
 }
 
 /// A part of an executable that a process can run.
-#[cfg(target_arch = "x86_64")]
+#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code, reason = "no process is traced"))]
 #[derive(Debug, Clone)]
 pub(crate) struct CodeMapping {
     pub(crate) addresses: Range<u64>,
@@ -144,7 +144,6 @@ pub(crate) struct CodeMapping {
 }
 
 /// The code of the file that has the entry point of a process. On an overlay, the mapped inode need not be that of its executable.
-#[cfg(target_arch = "x86_64")]
 pub(crate) fn code_of_program(pid: i32) -> io::Result<Vec<CodeMapping>> {
     let vector = fs::read(format!("/proc/{pid}/auxv"))?;
     let words = Vec::from_iter(vector.as_chunks().0.iter().map(|word| u64::from_ne_bytes(*word)));
@@ -168,15 +167,31 @@ pub(crate) fn tasks(pid: i32) -> Vec<i32> {
     of_tasks(pid, "stat", parsed::<Stat>).iter().map(|stat| stat.pid).collect()
 }
 
-/// Whether a process has the library of LeakSanitizer, or the shadow memory of AddressSanitizer, which includes it.
+/// The main thread of a process, or another one if that has exited: its files then show no program, memory or descriptors.
+pub(crate) fn live_task(pid: i32) -> i32 {
+    let has_exited = |stat: &Stat| stat.flags & StatFlags::PF_EXITING.bits() != 0;
+    if !stat(pid).is_some_and(|stat| has_exited(&stat)) {
+        return pid;
+    }
+    of_tasks(pid, "stat", parsed::<Stat>).iter().find(|task| !has_exited(task)).map_or(pid, |task| task.pid)
+}
+
+#[cfg(target_arch = "x86_64")]
+pub(crate) fn seccomp_filters(task: i32) -> Option<u32> {
+    text(task, "status")?.lines().find_map(|line| line.strip_prefix("Seccomp_filters:")?.trim().parse().ok())
+}
+
+/// Whether a process has the library or the heap of LeakSanitizer, or the shadow memory of AddressSanitizer, which includes it.
 #[cfg(target_arch = "x86_64")]
 pub(crate) fn has_leak_sanitizer(pid: i32) -> bool {
     // `kLowShadowBeg` of `asan_mapping.h`. The mapping may begin a page earlier.
     const SHADOW: u64 = 0x7fff_8000;
+    // `kAllocatorSpace` of `lsan_allocator.h`, which differs between releases.
+    const HEAPS: [u64; 2] = [0x5000_0000_0000, 0x6000_0000_0000];
 
     parsed::<MemoryMaps>(pid, "maps").into_iter().flatten().any(|map| match &map.pathname {
         MMapPath::Path(path) => path.to_string_lossy().contains("/liblsan."),
-        _ => (map.address.0..map.address.1).contains(&SHADOW),
+        _ => (map.address.0..map.address.1).contains(&SHADOW) || HEAPS.contains(&map.address.0),
     })
 }
 
@@ -353,7 +368,10 @@ fn socket_inode(target: &Path) -> Option<u64> {
 
 /// The descriptors of a process, with what they refer to; empty when they cannot be read.
 pub fn open_files(pid: i32) -> Vec<(i32, PathBuf)> {
-    let files = read_descriptors(pid);
+    let mut files = read_descriptors(pid);
+    if files.is_empty() {
+        files = read_descriptors(live_task(pid));
+    }
 
     // Root needs CAP_SYS_PTRACE to read those of another account, and containers do not grant it.
     if files.is_empty() && status(pid).is_some_and(|status| status.euid == nobody::ID) {

@@ -169,6 +169,7 @@ impl Kind {
         match purpose {
             Purpose::Pauses => self.has(Need::Pausing),
             Purpose::Clocks => self.clock().is_some(),
+            Purpose::Sites => self == Self::Hold,
             Purpose::Disks => self.needs_disks(),
             Purpose::Switch => self.needs_switch(),
             Purpose::EveryRun | Purpose::HidingRoot | Purpose::Images => false,

@@ -15,6 +15,7 @@ async fn doctor_knows_which_mechanisms_a_fault_needs() {
         (Kind::Pause, &["pause"]),
         (Kind::Clock, &["clock"]),
         (Kind::ClockMonotonic, &["clock"]),
+        (Kind::Hold, &["sites"]),
         (Kind::Power, &["disks (FUSE)"]),
         (Kind::BitFlip, &["disks (FUSE)"]),
         (Kind::Packet, &["network namespaces (switch)"]),

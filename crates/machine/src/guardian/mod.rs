@@ -4,21 +4,22 @@
 //!
 //! Guarantees:
 //! * When the orchestrator exits in any way, the guardian kills everything below it and exits.
-//! * When the guardian is killed, nodes are killed by their parent-death signal. Their remaining processes are
+//! * When the guardian is killed, the kernel kills the process groups below it (`lifelines`). Other processes are
 //!   inherited by the orchestrator, which is a child subreaper too and kills them. The orchestrator receives
-//!   [`GuardianEvent::Died`].
+//!   [`GuardianEvent::Died`]. If it was killed too, the next call of [`end_leftovers`] on this machine ends them.
 //! * A guardian that does not answer in time is killed.
 //! * An executable is opened once and executed by descriptor: replacing the file during a run has no effect. (Writing
 //!   *into* the file has.) A script runs too, but sees `/dev/fd/N` as its own name; a script that needs files beside
 //!   itself must be an argument of its interpreter.
 //! * The exit of a node is reported when its whole process tree has exited.
 //!
-//! Limits: it does not protect against an orchestrator and a guardian that are killed at the same instant while a node
-//! has processes outside its tree. It does not restart nodes, and applies no faults except signals and breakpoints. Only a [`Container`]
+//! Limits: it does not restart nodes, and applies no faults except signals and breakpoints. Only a [`Container`]
 //! has a namespace of pids; other nodes see the same pids as the orchestrator.
 
 mod container;
 mod inits;
+mod leftovers;
+mod lifelines;
 mod mounts;
 mod networks;
 pub mod nobody;
@@ -52,6 +53,7 @@ use session::{Order, Session};
 use wire::{Answer, Request};
 
 pub use container::{Container, ContainerMount};
+pub use leftovers::end_leftovers;
 pub use server::serve;
 pub use session::spawn_in_own_session;
 pub use supervisor::supervise;

@@ -113,6 +113,11 @@ impl Nodes {
 
     /// How long to wait for those descriptors. The remaining processes of an exited node have none.
     pub(super) fn poll_interval(&self) -> Duration {
+        let holds = self.nodes.iter().filter_map(|node| node.tracer.rest_of_hold());
+        holds.fold(self.regular_interval(), Duration::min)
+    }
+
+    fn regular_interval(&self) -> Duration {
         if self.nodes.iter().any(|node| node.status.is_some()) {
             return REMAINS_INTERVAL;
         }
@@ -156,8 +161,8 @@ impl Nodes {
         }
     }
 
-    /// Signals the tree of a node, and returns the number of its processes.
-    pub(super) fn signal(&mut self, id: &NodeId, signal: NodeSignal) -> Result<usize, String> {
+    /// Signals the tree of a node, and returns its processes.
+    pub(super) fn signal(&mut self, id: &NodeId, signal: NodeSignal) -> Result<BTreeSet<Identity>, String> {
         let at = self.position(id)?;
         if matches!(signal, NodeSignal::Terminate | NodeSignal::Interrupt | NodeSignal::Quit) {
             self.leave(at);
@@ -165,16 +170,17 @@ impl Nodes {
         let reached = self.signal_until_stable(at, signal.into());
 
         let node = &mut self.nodes[at];
-        let processes = reached.len();
         node.is_signalled = signal != NodeSignal::Continue;
         match signal {
-            NodeSignal::Kill => node.dying.extend(reached),
-            NodeSignal::Terminate | NodeSignal::Interrupt | NodeSignal::Quit => node.stopping.extend(reached),
+            NodeSignal::Kill => node.dying.extend(&reached),
+            NodeSignal::Terminate | NodeSignal::Interrupt | NodeSignal::Quit => {
+                node.stopping.extend(&reached)
+            }
             // A thread that waits at a site takes part in the pause before it runs again.
             NodeSignal::Stop => node.tracer.disarm(),
             NodeSignal::Continue => {}
         }
-        Ok(processes)
+        Ok(reached)
     }
 
     /// Signals every process of a tree repeatedly, until a reading shows no process without the signal, because a tree may

@@ -15,22 +15,26 @@ use std::rc::Rc;
 
 use history::NodeId;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
+use rustix::net::{SendFlags, send};
 use rustix::process::{getpid, set_child_subreaper, setsid};
 use serde_json::{Value, json};
 
 use super::container::{NODE_HAS_ENDED, add_mounts, remove_mounts};
 use super::inits::Inits;
+use super::lifelines::Lifelines;
 use super::mounts::{Mounts, detach, replace_hosts};
 use super::networks::Networks;
 use super::nodes::{Nodes, kill_descendants};
 use super::programs::Programs;
 use super::sys::{self, Launch, Place};
 use super::wire::{
-    Answer, LINE_LIMIT_BYTES, Message, Mounter, Request, SpawnCommand, receive_descriptor, send_descriptors,
+    Answer, LINE_LIMIT_BYTES, Message, Mounter, NodeSignal, Request, SpawnCommand, receive_descriptor,
+    send_descriptors,
 };
-use super::{Context, GuardianEvent, commands_host};
+use super::{Context, GuardianEvent, commands_host, leftovers};
 use crate::clock::{ClockFile, probe};
-use crate::tracer::{Arming, ListedArming, SiteBytes, Tracer};
+use crate::tracer::{Arming, ListedArming, SiteList, Tracer};
 
 const READ_BYTES: usize = 64 << 10;
 
@@ -58,13 +62,16 @@ pub fn serve() -> ! {
 struct Server {
     socket: UnixStream,
     inbox: Vec<u8>,
+    /// What the socket has no room for. A stopped orchestrator must not keep traced threads waiting.
+    outbox: Vec<u8>,
     programs: Programs,
     nodes: Nodes,
-    site_lists: Vec<Rc<SiteBytes>>,
+    site_lists: Vec<Rc<SiteList>>,
     descriptors: UnixStream,
     mounts: Mounts,
     networks: Networks,
     inits: Inits,
+    lifelines: Lifelines,
     /// The files that the orchestrator removes, unless it dies.
     temporary: Vec<PathBuf>,
 }
@@ -76,6 +83,7 @@ impl Server {
         let _ = setsid();
         sys::ignore_terminal_signals();
         set_child_subreaper(Some(getpid()))?;
+        leftovers::mark_descendants();
 
         let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
         rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
@@ -85,6 +93,7 @@ impl Server {
         Ok(Self {
             socket,
             inbox: Vec::new(),
+            outbox: Vec::new(),
             programs: Programs::default(),
             nodes: Nodes::new()?,
             site_lists: Vec::new(),
@@ -92,6 +101,7 @@ impl Server {
             mounts: Mounts::default(),
             networks: Networks::default(),
             inits: Inits::default(),
+            lifelines: Lifelines::new(),
             temporary: Vec::new(),
         })
     }
@@ -99,7 +109,7 @@ impl Server {
     fn run(&mut self) -> io::Result<()> {
         loop {
             let is_readable = self.wait()?;
-            if is_readable && !self.receive()? {
+            if !self.flush() || is_readable && !self.receive()? {
                 break;
             }
 
@@ -107,11 +117,13 @@ impl Server {
             let mut events = self.nodes.catch_up();
             events.extend(self.nodes.kill_remains());
             self.report(events);
+            self.lifelines.search_if_due();
         }
 
         let exits = self.nodes.kill_all();
         detach(&self.mounts.visible);
         self.report(exits);
+        let _is_closed = self.socket.write_all(&self.outbox);
 
         if self.is_abandoned() {
             self.temporary.iter().for_each(|file| _ = std::fs::remove_file(file));
@@ -128,13 +140,14 @@ impl Server {
     /// Waits for an event; returns whether the control socket is readable.
     fn wait(&self) -> io::Result<bool> {
         let timeout = Timespec::try_from(self.nodes.poll_interval()).map_err(io::Error::other)?;
-        let mut sources = vec![PollFd::new(&self.socket, PollFlags::IN)];
+        let room = if self.outbox.is_empty() { PollFlags::empty() } else { PollFlags::OUT };
+        let mut sources = vec![PollFd::new(&self.socket, PollFlags::IN | room)];
         sources
             .extend(self.nodes.descriptors().map(|source| PollFd::from_borrowed_fd(source, PollFlags::IN)));
 
         match poll(&mut sources, Some(&timeout)) {
-            Ok(_) => Ok(!sources[0].revents().is_empty()),
-            Err(rustix::io::Errno::INTR) => Ok(false),
+            Ok(_) => Ok(!sources[0].revents().difference(PollFlags::OUT).is_empty()),
+            Err(Errno::INTR) => Ok(false),
             Err(error) => Err(error.into()),
         }
     }
@@ -167,9 +180,20 @@ impl Server {
 
     /// Returns `false` when the socket is closed.
     fn say(&mut self, message: &Message) -> bool {
-        let mut line = serde_json::to_vec(message).expect("invariant: messages have string keys");
-        line.push(b'\n');
-        self.socket.write_all(&line).is_ok()
+        serde_json::to_writer(&mut self.outbox, message).expect("invariant: messages have string keys");
+        self.outbox.push(b'\n');
+        self.flush()
+    }
+
+    /// Sends as much as the socket takes. Returns `false` when it is closed.
+    fn flush(&mut self) -> bool {
+        while !self.outbox.is_empty() {
+            match send(&self.socket, &self.outbox, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
+                Ok(sent) => drop(self.outbox.drain(..sent)),
+                Err(error) => return matches!(error, Errno::AGAIN | Errno::INTR),
+            }
+        }
+        true
     }
 
     fn answer(&mut self, request: Request) -> Result<Answer, String> {
@@ -177,9 +201,17 @@ impl Server {
             Request::Open { path } => (json!(self.programs.open(&path)?), Vec::new()),
             Request::Spawn { node, command } => self.spawn(node, &command)?,
             Request::Pipe => open_pipe()?,
-            Request::Signal { node, signal } => (json!(self.nodes.signal(&node, signal)?), Vec::new()),
+            Request::Signal { node, signal } => {
+                let reached = self.nodes.signal(&node, signal)?;
+
+                // A stopped process cannot even notice that its parent has died.
+                if signal == NodeSignal::Stop {
+                    self.lifelines.add_groups_of(&reached);
+                }
+                (json!(reached.len()), Vec::new())
+            }
             Request::ListSites { sites } => {
-                self.site_lists.push(Rc::new(sites));
+                self.site_lists.push(Rc::new(sites.into()));
                 (json!(self.site_lists.len() - 1), Vec::new())
             }
             Request::Arm { node, arming } => (json!(self.nodes.arm(&node, self.listed(arming))?), Vec::new()),
@@ -258,8 +290,12 @@ impl Server {
             Err(reason) if reason == NODE_HAS_ENDED => return Ok((Value::Null, Vec::new())),
             spawned => spawned?,
         };
+        self.lifelines.add_child(pid);
+
         // The child has closed its end, so this does not block.
-        ends.extend(from_child.and_then(|socket| receive_descriptor(&socket).ok()));
+        let listener = from_child.and_then(|socket| receive_descriptor(&socket).ok());
+        let filters = [listener.is_some(), command.container.is_some(), command.clock.is_some()];
+        ends.extend(listener);
 
         if command.is_traced() {
             let started = tracer.start(pid, command.arming.clone().map(|arming| self.listed(arming)));
@@ -267,6 +303,8 @@ impl Server {
                 if command.clock.is_some() { "cannot get simulated clocks" } else { "cannot arm sites" };
             started.inspect_err(|_| sys::give_up(pid)).context(purpose)?;
         }
+
+        tracer.note_filters(pid, filters.into_iter().map(u32::from).sum());
 
         let identity = self.nodes.add(name.clone(), pid, tracer, command.is_outlived)?;
         self.say(&Message::Event(GuardianEvent::Spawned(name, identity)));

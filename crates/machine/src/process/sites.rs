@@ -6,6 +6,7 @@ mod visits;
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use history::NodeId;
 use sites::{NoSites, Sites};
@@ -15,11 +16,13 @@ use self::visits::Visits;
 pub use self::visits::{NodePhase, SiteUse};
 use super::Processes;
 use crate::guardian::GuardianError;
-use crate::tracer::{Arming, ProgramFile, SiteEvent};
+use crate::tracer::{Arming, ProgramFile, SiteEvent, why_untraceable};
 use crate::{SeededRng, procfs};
 
 /// The guardian gets no more, so that their list fits into one request. The server's own come first.
 const MOST_SITES: usize = 150_000;
+/// The [`SiteWatch::hold_limit`] of a new watch.
+const HOLD_LIMIT: Duration = Duration::from_secs(2);
 
 /// A program with sites. The nodes that run copies of it share one.
 #[derive(Debug)]
@@ -93,6 +96,8 @@ impl Watcher {
 pub struct SiteWatch {
     pub node: NodeId,
     pub program: Arc<Program>,
+    /// The guardian ends a hold after this time, even while this process is stopped. A change counts from the next arming on.
+    pub hold_limit: Duration,
     processes: Arc<Processes>,
     file: ProgramFile,
     events: mpsc::UnboundedReceiver<SiteEvent>,
@@ -155,9 +160,9 @@ impl Processes {
         for process in self.tree(node) {
             match ProgramFile::of_process(process.pid) {
                 Ok(_) if listeners.as_ref().is_some_and(|listeners| !listeners.contains(&process)) => {}
-                Ok(file) => files.push((process.pid, file)),
-                Err(error) if process.is_alive() => {
-                    return Err(format!("its server cannot be traced: {error}"));
+                Ok(file) => files.push((procfs::live_task(process.pid), file)),
+                Err(error) if process.is_alive() && error.kind() != std::io::ErrorKind::NotFound => {
+                    return Err(why_untraceable(process.pid, &error));
                 }
                 Err(_) => {}
             }
@@ -233,7 +238,7 @@ impl Processes {
             if is_taken {
                 return Err("another fault has armed its sites".to_owned());
             }
-            Ok(SiteWatch { node, program, processes, file, events })
+            Ok(SiteWatch { node, program, hold_limit: HOLD_LIMIT, processes, file, events })
         }
     }
 
@@ -257,7 +262,14 @@ impl SiteWatch {
 
         let round = self.processes.get(&self.node, |state| Some(state.watcher.as_ref()?.round));
         let round = round.ok().flatten().unwrap_or_default();
-        Arming { file: self.file, list: self.program.list, round, watched, holding }
+        Arming {
+            file: self.file,
+            list: self.program.list,
+            round,
+            watched,
+            holding,
+            hold_limit: self.hold_limit,
+        }
     }
 
     /// Adds to the armed sites of the running process. Returns whether there is one.
@@ -293,7 +305,7 @@ impl SiteWatch {
         match self.events.recv().await.expect("invariant: the node keeps the sender of a live watch") {
             SiteEvent::Passed(sites) => Reached::Passed(sites),
             SiteEvent::Held { site, .. } => Reached::Held(site),
-            SiteEvent::Privileged(reason) | SiteEvent::Failed(reason) => {
+            SiteEvent::Privileged(reason) | SiteEvent::Untraceable(reason) | SiteEvent::Failed(reason) => {
                 Reached::Stuck(self.give_up(reason).await)
             }
         }

@@ -1,16 +1,40 @@
 //! Makes system calls in another process, as a debugger does. The task continues afterwards as if nothing had happened.
 
+use std::fs::File;
 use std::io;
+use std::os::unix::fs::FileExt;
 
 use libc::c_long;
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::x86_64::Registers;
+use super::x86_64::{Registers, SYSCALL_INSTRUCTION};
 use crate::clock::system::UNFILTERED;
+use crate::procfs;
 use crate::tracer::trace::{self, Stop};
 
 /// The greatest number of an error.
 const MAX_ERRNO: i32 = 4095;
+
+/// The number of seccomp filters that a node has from the machine and from shakedown.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct KnownFilters(pub(super) u32);
+
+impl KnownFilters {
+    /// Whether the server has added one, which may kill it for a call that it never makes itself.
+    pub(super) fn are_exceeded_by(self, task: Pid) -> bool {
+        procfs::seccomp_filters(task.as_raw_pid()).is_some_and(|filters| filters > self.0)
+    }
+}
+
+/// The address of a system call instruction. The vDSO has some, for the clocks that it cannot read.
+pub(super) fn call_instruction(task: Pid) -> io::Result<u64> {
+    let vdso = procfs::vdso(task.as_raw_pid()).ok_or(io::ErrorKind::NotFound)?;
+    let mut code = vec![0; (vdso.end - vdso.start) as usize];
+    File::open(format!("/proc/{task}/mem"))?.read_exact_at(&mut code, vdso.start)?;
+
+    let position = memchr::memmem::find(&code, SYSCALL_INSTRUCTION).ok_or(io::ErrorKind::NotFound)?;
+    Ok(vdso.start + position as u64)
+}
 
 /// A task that is stopped outside a system call.
 pub(crate) struct Borrowed {

@@ -6,17 +6,18 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 
 use rustix::process::Pid;
 
 use super::memory::Memory;
 use super::x86_64::Registers;
-use super::{Arming, ProgramFile, SiteBytes, SiteEvent, trace};
+use super::{Arming, ProgramFile, SiteBytes, SiteEvent, SiteList, trace};
 use crate::procfs;
 
 pub(super) struct Breakpoints {
     pub(super) file: ProgramFile,
-    list: Rc<SiteBytes>,
+    pub(super) list: Rc<SiteList>,
     /// With whether it holds a thread.
     armed: BTreeMap<usize, bool>,
     /// The armed sites that are not written yet.
@@ -32,11 +33,14 @@ pub(super) struct Breakpoints {
     /// Whether every byte has been restored and every task left since the last breakpoint was written.
     pub(super) are_gone: bool,
     pub(super) held: Option<Pid>,
+    hold_limit: Duration,
+    /// When the last hold ends, until it is released.
+    deadline: Option<Instant>,
     pub(super) events: Vec<SiteEvent>,
 }
 
 impl Breakpoints {
-    pub(super) fn new(file: ProgramFile, list: Rc<SiteBytes>) -> Self {
+    pub(super) fn new(file: ProgramFile, list: Rc<SiteList>) -> Self {
         Self {
             file,
             list,
@@ -49,6 +53,8 @@ impl Breakpoints {
             has_seen_other_trap: false,
             are_gone: false,
             held: None,
+            hold_limit: Duration::ZERO,
+            deadline: None,
             events: Vec::new(),
         }
     }
@@ -62,7 +68,8 @@ impl Breakpoints {
     }
 
     /// Nothing is written before [`Self::plant`].
-    pub(super) fn arm(&mut self, Arming { watched, holding, round, .. }: Arming) {
+    pub(super) fn arm(&mut self, Arming { watched, holding, round, hold_limit, .. }: Arming) {
+        self.hold_limit = hold_limit;
         self.round = round;
         self.are_gone = false;
         let watched = watched.into_iter().map(|site| (site, false));
@@ -86,20 +93,53 @@ impl Breakpoints {
 
     pub(super) fn disarm(&mut self) {
         self.armed.clear();
-        self.due.clear();
+        self.lift();
+    }
+
+    /// Removes the breakpoints until the next [`Self::plant`].
+    pub(super) fn lift(&mut self) {
+        self.due = self.armed.keys().copied().collect();
         let sites = self.bytes_of(&self.planted);
         self.change_all(|memory| memory.restore(&sites));
     }
 
+    /// Ends the hold, and returns its thread if that still waits.
+    pub(super) fn release(&mut self) -> Option<Pid> {
+        self.deadline = None;
+        self.held.take()
+    }
+
+    /// How long the held thread may still wait.
+    pub(super) fn rest_of_hold(&self) -> Option<Duration> {
+        Some(self.held.and(self.deadline)?.saturating_duration_since(Instant::now()))
+    }
+
+    pub(super) fn knows(&self, process: Pid) -> bool {
+        self.memories.contains_key(&process)
+    }
+
     /// Adds a running process of the program, which has no breakpoints.
     pub(super) fn open(&mut self, process: Pid) -> io::Result<()> {
-        if !self.memories.contains_key(&process) {
-            let memory = Memory::open(process)?;
-            self.list.first().map_or(Ok(()), |site| memory.try_writing(*site))?;
-            self.memories.insert(process, memory);
+        if !self.knows(process) {
+            self.memories.insert(process, Memory::open(process)?);
             self.due.extend(self.armed.keys());
         }
         Ok(())
+    }
+
+    /// Fails if the code of none of the processes can be changed. They must be traced by now.
+    pub(super) fn try_writing(&mut self) -> io::Result<()> {
+        let Some(&site) = self.list.bytes.first() else { return Ok(()) };
+
+        let mut result = Ok(());
+        for (process, memory) in &mut self.memories {
+            match memory.try_writing(site) {
+                Ok(()) => return Ok(()),
+                Err(error) if has_ended(*process, &error) => {}
+                Err(error) => result = Err(error),
+            }
+        }
+        result
     }
 
     /// Notes that a process has executed a program. It is stopped, and has one thread. Returns whether it gets breakpoints.
@@ -111,18 +151,17 @@ impl Breakpoints {
 
         let sites = self.bytes_of(self.armed.keys());
         self.planted.extend(self.armed.keys());
-        let planted = Memory::open(process).and_then(|memory| {
-            let memory = self.memories.entry(process).insert_entry(memory);
-            memory.get().plant(&sites)
-        });
+        let planted = Memory::open(process)
+            .and_then(|memory| self.memories.entry(process).insert_entry(memory).into_mut().plant(&sites));
         self.note(process, planted);
         true
     }
 
     /// Removes the breakpoints of one process, which must have a memory of its own.
     pub(super) fn spare(&mut self, process: Pid) {
-        let Some(memory) = self.memories.get(&process) else { return };
-        let restored = memory.restore(&self.bytes_of(&self.planted));
+        let sites = self.bytes_of(&self.planted);
+        let Some(memory) = self.memories.get_mut(&process) else { return };
+        let restored = memory.restore(&sites);
         self.spared.insert(process);
         self.note(process, restored);
     }
@@ -136,8 +175,8 @@ impl Breakpoints {
         };
 
         let stale = if self.armed.is_empty() { self.bytes_of(&self.planted) } else { Vec::new() };
-        let restored =
-            memory.and_then(|memory| self.memories.entry(child).insert_entry(memory).get().restore(&stale));
+        let restored = memory
+            .and_then(|memory| self.memories.entry(child).insert_entry(memory).into_mut().restore(&stale));
         self.note(child, restored);
     }
 
@@ -149,22 +188,23 @@ impl Breakpoints {
 
     /// Handles `SIGTRAP`. Returns whether it was a breakpoint; the task is then at its instruction again, and may be [`Self::held`].
     pub(super) fn trapped(&mut self, task: Pid, process: Pid) -> bool {
-        let Some(memory) = self.memories.get(&process) else { return false };
+        let Some(memory) = self.memories.get_mut(&process) else { return false };
         let Ok(mut registers) = Registers::of(task) else { return false };
         registers.step_back();
 
-        let position = |offset| self.list.binary_search_by_key(&offset, |(offset, _)| *offset).ok();
+        let position = |offset| self.list.bytes.binary_search_by_key(&offset, |(offset, _)| *offset).ok();
         let site = memory.offset_of(registers.instruction()).and_then(position);
         let Some(site) = site.filter(|_| trace::is_at_breakpoint(task)) else {
             self.has_seen_other_trap = true;
             return false;
         };
 
-        let undone = memory.restore(&self.list[site..=site]).and_then(|()| registers.store(task));
+        let undone = memory.restore(&self.list.bytes[site..=site]).and_then(|()| registers.store(task));
         self.note(task, undone);
 
         match (self.armed.remove(&site), self.events.last_mut()) {
-            (Some(true), _) if self.held.is_none() => {
+            (Some(true), _) if self.deadline.is_none() => {
+                self.deadline = Some(Instant::now() + self.hold_limit);
                 self.held = Some(task);
                 self.events.push(SiteEvent::Held { site, round: self.round });
             }
@@ -177,23 +217,29 @@ impl Breakpoints {
     }
 
     fn bytes_of<'a>(&self, sites: impl IntoIterator<Item = &'a usize>) -> SiteBytes {
-        sites.into_iter().map(|site| self.list[*site]).collect()
+        sites.into_iter().map(|site| self.list.bytes[*site]).collect()
     }
 
-    fn change_all(&mut self, change: impl Fn(&Memory) -> io::Result<()>) {
-        let changed = self.memories.iter().filter(|(process, _)| !self.spared.contains(process));
-        let results = Vec::from_iter(changed.map(|(process, memory)| (*process, change(memory))));
+    fn change_all(&mut self, change: impl Fn(&mut Memory) -> io::Result<()>) {
+        let mut failed = Vec::from_iter(self.memories.iter_mut());
+        failed.retain_mut(|(process, memory)| !self.spared.contains(*process) && change(memory).is_err());
+
+        // The child of a `vfork` may just have left the memory of its parent, through which that is changed by now.
+        let results = Vec::from_iter(failed.into_iter().map(|(process, memory)| (*process, change(memory))));
         results.into_iter().for_each(|(process, result)| self.note(process, result));
     }
 
-    /// A memory that has ended reads and writes nothing (`mem_rw` in `fs/proc/base.c`). That and a killed task are no failure.
     fn note(&mut self, task: Pid, result: io::Result<()>) {
         let Err(error) = result else { return };
-        let has_ended = matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::WriteZero)
-            || error.raw_os_error() == Some(libc::ESRCH)
-            || procfs::is_ending(task.as_raw_pid());
-        if !has_ended {
+        if !has_ended(task, &error) {
             self.events.push(SiteEvent::Failed(format!("cannot change the code of pid {task}: {error}")));
         }
     }
+}
+
+/// A memory that has ended reads and writes nothing (`mem_rw` in `fs/proc/base.c`). That and a killed process are no failure.
+fn has_ended(process: Pid, error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::UnexpectedEof | io::ErrorKind::WriteZero)
+        || error.raw_os_error() == Some(libc::ESRCH)
+        || procfs::is_ending(procfs::live_task(process.as_raw_pid()))
 }

@@ -11,11 +11,14 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use libc::{c_int, c_long};
-use rustix::process::Pid;
+use procfs_core::process::Status;
+use rustix::net::sockopt::{self, Timeout};
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-use super::borrowed::Borrowed;
+use super::borrowed::{Borrowed, KnownFilters};
 use super::x86_64::{Registers, SYS_EPOLL_WAIT, SYSCALL_INSTRUCTION};
 use crate::clock::{RESTART_CALL, nanoseconds};
+use crate::procfs;
 use crate::tracer::trace;
 
 const INTERRUPTED: i64 = -(libc::EINTR as i64);
@@ -24,44 +27,44 @@ const IGNORED_BY_DEFAULT: [c_int; 4] = [libc::SIGCHLD, libc::SIGCONT, libc::SIGU
 const URING_EXTENDED: u64 = 1 << 3;
 const URING_ABSOLUTE: u64 = 1 << 5;
 
-/// What a process does with its signals. Each is a set with one bit for a signal.
-pub(super) struct Signals {
-    ignored: u64,
-    caught: u64,
-    /// Those that any of its threads may take.
-    shared: u64,
-    /// Those that wait for this thread.
-    own: u64,
-}
+/// What a task does with its signals.
+pub(super) struct Signals(Status);
 
 impl Signals {
     pub(super) fn of(task: Pid) -> Option<Self> {
-        let status = std::fs::read(format!("/proc/{task}/status")).ok()?;
-        let status = String::from_utf8_lossy(&status);
-        let set = |name: &str| {
-            let digits = status.lines().find_map(|line| line.strip_prefix(name))?;
-            u64::from_str_radix(digits.trim(), 16).ok()
-        };
-        Some(Self {
-            ignored: set("SigIgn:")?,
-            caught: set("SigCgt:")?,
-            shared: set("ShdPnd:")?,
-            own: set("SigPnd:")?,
-        })
+        procfs::status(task.as_raw_pid()).map(Self)
     }
 
     pub(super) fn ignores(&self, signal: c_int) -> bool {
-        let bit = 1 << (signal - 1);
-        self.ignored & bit != 0 || IGNORED_BY_DEFAULT.contains(&signal) && self.caught & bit == 0
+        has(self.0.sigign, signal) || IGNORED_BY_DEFAULT.contains(&signal) && !has(self.0.sigcgt, signal)
     }
 
+    pub(super) fn catches_traps(&self) -> bool {
+        has(self.0.sigcgt, libc::SIGTRAP)
+    }
+
+    /// The trap of a breakpoint is never blocked.
     pub(super) fn has_pending_trap(&self) -> bool {
-        self.own & (1 << (libc::SIGTRAP - 1)) != 0
+        has(self.0.sigpnd & !self.0.sigblk, libc::SIGTRAP)
+    }
+
+    /// Also one that is blocked, or that any thread may take.
+    pub(super) fn has_any_trap(&self) -> bool {
+        has(self.0.sigpnd | self.0.shdpnd, libc::SIGTRAP)
     }
 
     pub(super) fn has_ignored_pending(&self) -> bool {
-        (1..=64).any(|signal| self.shared & (1 << (signal - 1)) != 0 && self.ignores(signal))
+        (1..=64).any(|signal| has(self.0.shdpnd, signal) && self.ignores(signal))
     }
+}
+
+fn has(set: u64, signal: c_int) -> bool {
+    set & (1 << (signal - 1)) != 0
+}
+
+/// Whether the system call of a task has failed with `EINTR`.
+pub(super) fn is_interrupted(registers: &Registers) -> bool {
+    registers.number() >= 0 && registers.result() == INTERRUPTED
 }
 
 /// A call that was restarted. Its task stops at its beginning and at its end.
@@ -76,20 +79,17 @@ impl Restarted {
     /// Restarts the call of a task if that was interrupted. A signal handler that runs first still makes it fail.
     ///
     /// Returns the call that is to be followed; `earlier` is the one that was.
-    pub(super) fn hide(task: Pid, earlier: Option<Self>) -> io::Result<Option<Self>> {
+    pub(super) fn hide(task: Pid, earlier: Option<Self>, filters: KnownFilters) -> io::Result<Option<Self>> {
         let mut registers = Registers::of(task)?;
 
         // `close` has released its descriptor even if it fails.
-        if registers.number() < 0
-            || !registers.are_of_64_bits()
-            || registers.number() == libc::SYS_close
-            || registers.result() != INTERRUPTED
+        if !is_interrupted(&registers) || !registers.are_of_64_bits() || registers.number() == libc::SYS_close
         {
             return Ok(earlier);
         }
 
         let call = earlier.unwrap_or_else(|| {
-            let timeout = timeout(task, &registers);
+            let timeout = timeout(task, &registers, filters);
             let timeout =
                 timeout.and_then(|(time, result)| Some((Instant::now().checked_add(time)?, result)));
             Self { timeout, has_begun: false }
@@ -146,14 +146,19 @@ pub(super) fn keep(task: Pid, was_restarted: bool) -> io::Result<()> {
 }
 
 /// The timeout of a call, and what it returns after that time.
-fn timeout(task: Pid, registers: &Registers) -> Option<(Duration, i64)> {
+fn timeout(task: Pid, registers: &Registers, filters: KnownFilters) -> Option<(Duration, i64)> {
     let instruction = registers.instruction() - SYSCALL_INSTRUCTION.len() as u64;
     let arguments = registers.arguments();
     let timespec = |address| {
         let nanoseconds = nanoseconds(trace::read_words(task, address).ok()?)?;
         Some(Duration::from_nanos(nanoseconds.cast_unsigned()))
     };
-    let of_socket = |argument: usize, option| socket_timeout(task, instruction, arguments[argument], option);
+    let of_socket = |argument: usize, option| {
+        if filters.are_exceeded_by(task) {
+            return timeout_of_copy(task, arguments[argument] as c_int, option);
+        }
+        socket_timeout(task, instruction, arguments[argument], option)
+    };
     let receiving = || of_socket(0, libc::SO_RCVTIMEO);
     let sending = || of_socket(0, libc::SO_SNDTIMEO);
 
@@ -188,6 +193,19 @@ fn timeout(task: Pid, registers: &Registers) -> Option<(Duration, i64)> {
         _ => return None,
     };
     Some((time?, -i64::from(error)))
+}
+
+/// Makes no call in the task. Containers often forbid `pidfd_getfd`; the restarted call then has its whole timeout again.
+fn timeout_of_copy(task: Pid, socket: c_int, option: c_int) -> Option<Duration> {
+    // Closing the copy of a file would flush it.
+    procfs::socket_at(task.as_raw_pid(), socket)?;
+
+    let process = Pid::from_raw(procfs::status(task.as_raw_pid())?.tgid)?;
+    let process = pidfd_open(process, PidfdFlags::empty()).ok()?;
+    let copy = pidfd_getfd(process, socket, PidfdGetfdFlags::empty()).ok()?;
+
+    let direction = if option == libc::SO_RCVTIMEO { Timeout::Recv } else { Timeout::Send };
+    sockopt::socket_timeout(copy, direction).ok()?
 }
 
 fn socket_timeout(task: Pid, instruction: u64, socket: u64, option: c_int) -> Option<Duration> {

@@ -3,16 +3,22 @@
 //! Any thread can start another one or a process at any time, so children are followed too. An error of a traced task means that it was
 //! killed, unless a comment says otherwise.
 
+mod attaching;
+
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::io;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use rustix::process::Pid;
 
+use super::borrowed::KnownFilters;
 use super::breakpoints::Breakpoints;
 use super::interruptions::{self, Restarted, Signals};
 use super::trace::{self, Stop};
-use super::{ListedArming, SiteEvent};
+use super::trap_handlers::TrapHandlers;
+use super::x86_64::Registers;
+use super::{ListedArming, SiteEvent, leak_checks};
 use crate::clock::{ClockFile, Following};
 use crate::guardian::Context;
 use crate::procfs::{self, Identity};
@@ -32,10 +38,17 @@ pub(crate) struct Tracer {
     clocks: Option<Following>,
     breakpoints: Option<Breakpoints>,
     arming: Arming,
-    /// The tasks that were seized and have not stopped since. Each may be starting a child that is not followed.
+    /// The tasks that were seized and have not stopped since. Each may be starting a child that is not followed. So is a task
+    /// that is about to enter its own handler of `SIGTRAP`. No breakpoint is written meanwhile.
     unsettled: HashSet<Pid>,
     /// The processes that are left although the node has armed sites.
     spared: HashSet<Pid>,
+    /// The processes that were left for a leak check since the sites were armed.
+    leak_checking: HashSet<Pid>,
+    /// By process: the task that begins such a check, and waits until the others are left.
+    parked: HashMap<Pid, Pid>,
+    handlers: TrapHandlers,
+    filters: KnownFilters,
 }
 
 /// How far the sites of a node are armed.
@@ -76,6 +89,12 @@ impl Tracer {
         self.clocks.as_ref().map_or(Ok(()), |clocks| clocks.check_probe(pid))
     }
 
+    /// Notes the seccomp filters of a new main process. It has got at most `added` from shakedown, and may have its own by now.
+    pub(crate) fn note_filters(&mut self, pid: Pid, added: u32) {
+        let [own, present] = [procfs::own_pid(), pid.as_raw_pid()].map(procfs::seccomp_filters);
+        self.filters = KnownFilters(present.unwrap_or(u32::MAX).min(own.unwrap_or(0) + added));
+    }
+
     /// Adds armed sites. `tree` lists the processes of the node.
     ///
     /// # Errors
@@ -93,60 +112,30 @@ impl Tracer {
         breakpoints.arm(arming);
         if self.arming == Arming::None {
             self.arming = Arming::Attaching;
+            self.leak_checking.clear();
         }
         self.attach(tree)
     }
 
-    /// Follows the tasks of the program, and writes the breakpoints once no other can appear.
-    fn attach(&mut self, tree: &dyn Fn() -> BTreeSet<Identity>) -> Result<(), String> {
-        if self.arming == Arming::Attaching && self.unsettled.is_empty() {
-            if let Err(error) = self.seize_all(tree()) {
-                self.disarm();
-                return Err(format!("its server cannot be traced: {error}"));
-            }
-            if self.unsettled.is_empty() {
-                self.arming = Arming::Attached;
-            }
-        }
-
-        let is_complete = matches!(self.arming, Arming::Attached | Arming::FromStart);
-        self.breakpoints.iter_mut().filter(|all| is_complete && all.has_due()).for_each(Breakpoints::plant);
-        Ok(())
-    }
-
-    fn seize_all(&mut self, tree: BTreeSet<Identity>) -> io::Result<()> {
-        let Some(breakpoints) = &mut self.breakpoints else { return Ok(()) };
-
-        for process in tree.iter().filter_map(|process| Pid::from_raw(process.pid)) {
-            if !breakpoints.is_program_of(process) {
-                continue;
-            }
-            unless_ending(process, breakpoints.open(process))?;
-
-            for task in procfs::tasks(process.as_raw_pid()).into_iter().filter_map(Pid::from_raw) {
-                if self.tasks.contains_key(&task) || procfs::is_ending(task.as_raw_pid()) {
-                    continue;
-                }
-
-                // The child of a followed task is traced before it is known.
-                if !procfs::is_traced_here(task.as_raw_pid())
-                    && unless_ending(task, trace::seize(task))?.is_none()
-                {
-                    continue;
-                }
-                self.tasks.insert(task, Task { process, is_paused: false });
-                self.unsettled.insert(task);
-                let _ = trace::interrupt(task);
-            }
-        }
-        Ok(())
-    }
-
     /// Lets the thread go on that waits at a site.
     pub(crate) fn release(&mut self) {
-        if let Some(task) = self.breakpoints.as_mut().and_then(|breakpoints| breakpoints.held.take()) {
+        if let Some(task) = self.breakpoints.as_mut().and_then(Breakpoints::release) {
             self.resume(task, Stop::Passing, None);
         }
+    }
+
+    /// Lets that thread go on without a release, if a condition holds for it.
+    fn end_hold_if(&mut self, condition: impl FnOnce(&Self, Pid) -> bool) {
+        let held = self.breakpoints.as_ref().and_then(|breakpoints| breakpoints.held);
+        if let Some(task) = held.filter(|task| condition(self, *task)) {
+            self.breakpoints.iter_mut().for_each(|breakpoints| breakpoints.held = None);
+            self.resume(task, Stop::Passing, None);
+        }
+    }
+
+    /// After this time [`Self::catch_up`] has to end a hold.
+    pub(crate) fn rest_of_hold(&self) -> Option<Duration> {
+        self.breakpoints.as_ref()?.rest_of_hold()
     }
 
     /// Removes all breakpoints. Without simulated clocks, each task is then left at its next stop.
@@ -186,6 +175,10 @@ impl Tracer {
         self.tasks.contains_key(&task)
     }
 
+    fn tasks_of(&self, process: Pid) -> impl Iterator<Item = Pid> {
+        self.tasks.iter().filter(move |(_, task)| task.process == process).map(|(id, _)| *id)
+    }
+
     /// Whether an unknown task belongs to this node. A new one can stop before the task that has started it.
     pub(crate) fn adopts(&mut self, task: Pid) -> bool {
         let Some(status) = procfs::status(task.as_raw_pid()) else { return false };
@@ -193,9 +186,7 @@ impl Tracer {
 
         // A main thread that has exited, or was left, stands for the others.
         let relative = Pid::from_raw(relative).and_then(|relative| {
-            let of_process =
-                || self.tasks.iter().find(|(_, task)| task.process == relative).map(|(id, _)| *id);
-            Some(relative).filter(|relative| self.knows(*relative)).or_else(of_process)
+            Some(relative).filter(|relative| self.knows(*relative)).or_else(|| self.tasks_of(relative).next())
         });
         if relative.is_some() {
             self.add_child(task, relative);
@@ -218,19 +209,9 @@ impl Tracer {
             clocks.inherit(child, parent);
         }
         if let Some(breakpoints) = self.breakpoints.as_mut().filter(|_| process == child) {
-            breakpoints.forked(child, parent.and_then(|parent| Some(self.tasks.get(&parent)?.process)));
-        }
-    }
-
-    /// LeakSanitizer traces a process that exits by itself, so it must not find the tracer in a forked child.
-    fn add_own_child(&mut self, child: Pid, parent: Pid) {
-        self.add_child(child, Some(parent));
-
-        let may_be_left = self.clocks.is_none() && self.arming != Arming::None && self.knows(child);
-        if may_be_left && trace::has_forked(parent) && procfs::has_leak_sanitizer(parent.as_raw_pid()) {
-            self.breakpoints.iter_mut().for_each(|breakpoints| breakpoints.spare(child));
-            self.spared.insert(child);
-            let _ = trace::interrupt(child);
+            let parent = parent.and_then(|parent| Some(self.tasks.get(&parent)?.process));
+            breakpoints.forked(child, parent);
+            parent.inspect(|parent| self.handlers.inherit(child, *parent));
         }
     }
 
@@ -250,17 +231,20 @@ impl Tracer {
         let process = known.process;
 
         let restarted = self.follow_interruption(task, process, stop).unwrap_or_default();
-        if stop == Stop::Child {
-            trace::other_task(task).into_iter().for_each(|child| self.add_own_child(child, task));
+        if self.arming != Arming::None {
+            self.handlers.read(task, process, stop);
         }
 
-        if let Some(breakpoints) = self.breakpoints.as_mut().filter(|_| stop == Stop::Signal(libc::SIGTRAP))
-            && breakpoints.trapped(task, process)
-        {
-            if breakpoints.held != Some(task) {
-                self.resume(task, Stop::Passing, None);
-            }
+        let is_handled = match stop {
+            Stop::Syscall => self.stops_at_calls(process) && self.called(task, process),
+            Stop::Signal(libc::SIGTRAP) => self.trapped(task, process),
+            _ => false,
+        };
+        if is_handled {
             return;
+        }
+        if stop == Stop::Child {
+            trace::other_task(task).into_iter().for_each(|child| self.add_child(child, Some(task)));
         }
 
         // A kill inside the handler of a crash would hide that crash.
@@ -278,6 +262,82 @@ impl Tracer {
         if follows_call { _ = trace::finish_call(task) } else { self.resume(task, stop, restarted) }
     }
 
+    /// Handles `SIGTRAP`. Returns whether it was a breakpoint; the task is then held, or has been continued.
+    fn trapped(&mut self, task: Pid, process: Pid) -> bool {
+        let Some(breakpoints) = &mut self.breakpoints else { return false };
+        let is_breakpoint = breakpoints.trapped(task, process);
+        let is_held = breakpoints.held == Some(task);
+
+        // No other thread may reset the handler before this one has entered it, which its next stop shows.
+        let enters_handler = !is_breakpoint && self.handlers.is_known(process);
+        if enters_handler {
+            breakpoints.lift();
+        }
+
+        let _ = self.handlers.restore(task, process, self.filters);
+        if enters_handler {
+            self.unsettled.insert(task);
+            let _ = trace::interrupt(task);
+        }
+
+        if is_breakpoint && !is_held {
+            self.resume(task, Stop::Passing, None);
+        }
+        is_breakpoint
+    }
+
+    /// Whether the tasks of a process stop before and after each system call.
+    fn stops_at_calls(&self, process: Pid) -> bool {
+        self.awaits_leak_checks() || self.arming != Arming::None && self.handlers.is_sought(process)
+    }
+
+    /// A node with simulated clocks cannot be left for one.
+    fn awaits_leak_checks(&self) -> bool {
+        self.clocks.is_none()
+            && self.breakpoints.as_ref().is_some_and(|all| all.list.has_leak_sanitizer.get())
+    }
+
+    /// Handles such a stop. Returns whether the task begins a leak check, and so is left instead of continued.
+    fn called(&mut self, task: Pid, process: Pid) -> bool {
+        let Ok(registers) = Registers::of(task) else { return false };
+        self.handlers.note_call(task, process, &registers);
+
+        // This stop has used up the interruption, which can be hidden only at the next one.
+        if interruptions::is_interrupted(&registers) {
+            let _ = trace::interrupt(task);
+        }
+
+        let begins_check = self.awaits_leak_checks() && leak_checks::begins(&registers);
+        if begins_check {
+            self.parked.insert(process, task);
+            self.spare_for_leak_check(process);
+            self.leave_parked(process);
+        }
+        begins_check
+    }
+
+    /// Removes the breakpoints of a process. Each of its tasks is then left at its next stop.
+    fn spare_for_leak_check(&mut self, process: Pid) {
+        self.breakpoints.iter_mut().for_each(|breakpoints| breakpoints.spare(process));
+        self.spared.insert(process);
+        self.leak_checking.insert(process);
+
+        self.tasks_of(process).for_each(|task| _ = trace::interrupt(task));
+        self.end_hold_if(|this, held| this.tasks_of(process).any(|task| task == held));
+    }
+
+    fn leave_parked(&mut self, process: Pid) {
+        let Some(&parked) = self.parked.get(&process) else { return };
+
+        // A main thread that has exited cannot be left.
+        let is_awaited =
+            |task: Pid| task != parked && !(task == process && procfs::is_ending(task.as_raw_pid()));
+        if !self.tasks_of(process).any(is_awaited) {
+            self.parked.remove(&process);
+            self.leave(parked, Stop::Syscall);
+        }
+    }
+
     /// The thread that has executed a program has taken over the number of its process.
     fn executed(&mut self, process: Pid) {
         let previous = trace::other_task(process).unwrap_or(process);
@@ -290,7 +350,13 @@ impl Tracer {
 
         self.clocks.iter_mut().for_each(|clocks| clocks.executed(process, previous));
         self.spared.remove(&process);
+        self.parked.remove(&process);
+        self.handlers.forget(process);
+
         let has_sites = self.breakpoints.as_mut().is_some_and(|breakpoints| breakpoints.executed(process));
+        if has_sites && self.breakpoints.as_ref().is_some_and(|all| all.list.handles_traps.get()) {
+            self.handlers.await_in(process);
+        }
 
         // Only a start has to be followed through other programs.
         if !has_sites && self.clocks.is_none() && self.arming != Arming::FromStart {
@@ -325,32 +391,32 @@ impl Tracer {
 
     fn resume(&mut self, task: Pid, stop: Stop, restarted: Option<Restarted>) {
         // The kernel reports an interruption and a pause before a trap that is pending already. That trap is the next stop.
-        let is_spared = self.tasks.get(&task).is_some_and(|task| self.spared.contains(&task.process));
-        if (self.may_leave() || is_spared) && !self.has_pending_trap(task) {
+        let process = self.tasks.get(&task).map_or(task, |task| task.process);
+        if (self.may_leave() || self.spared.contains(&process)) && !self.has_pending_trap(task) {
             if stop != Stop::Syscall {
-                self.ended(task);
-                if let Some(breakpoints) = &mut self.breakpoints {
-                    breakpoints.are_gone = self.tasks.is_empty() && self.arming == Arming::None;
-                }
-                return trace::leave(task, stop).unwrap_or_default();
+                return self.leave(task, stop);
             }
             let _ = trace::interrupt(task);
         }
 
-        let _ = match restarted {
-            Some(restarted) => {
-                self.restarted.insert(task, restarted);
-                trace::pass_until_call(task, stop)
-            }
-            None => trace::pass(task, stop),
-        };
+        self.restarted.extend(restarted.map(|call| (task, call)));
+        let follows_calls = restarted.is_some() || stop != Stop::Group && self.stops_at_calls(process);
+        let _ = if follows_calls { trace::pass_until_call(task, stop) } else { trace::pass(task, stop) };
+    }
+
+    fn leave(&mut self, task: Pid, stop: Stop) {
+        let _ = trace::leave(task, stop);
+        self.ended(task);
+        if let Some(breakpoints) = &mut self.breakpoints {
+            breakpoints.are_gone = self.tasks.is_empty() && self.arming == Arming::None;
+        }
     }
 
     /// Hides an interruption that only tracing has caused. Returns the call that is restarted for that reason.
     fn follow_interruption(&mut self, task: Pid, process: Pid, stop: Stop) -> io::Result<Option<Restarted>> {
         let earlier = self.restarted.remove(&task);
         match stop {
-            Stop::Passing => Restarted::hide(task, earlier),
+            Stop::Passing => Restarted::hide(task, earlier, self.filters),
             Stop::Signal(libc::SIGTRAP) | Stop::Exec | Stop::Child | Stop::Filtered => Ok(None),
             Stop::Signal(signal) => {
                 let Some(signals) = Signals::of(task) else { return Ok(None) };
@@ -363,7 +429,7 @@ impl Tracer {
                         .filter(|(id, other)| **id != task && other.process == process && !other.is_paused);
                     others.for_each(|(other, _)| _ = trace::interrupt(*other));
                 }
-                if signals.ignores(signal) { Restarted::hide(task, earlier) } else { Ok(None) }
+                if signals.ignores(signal) { Restarted::hide(task, earlier, self.filters) } else { Ok(None) }
             }
             Stop::Syscall => earlier.map_or(Ok(None), |call| call.stopped(task)),
             Stop::Group => interruptions::keep(task, earlier.is_some()).map(|()| None),
@@ -377,13 +443,21 @@ impl Tracer {
         self.unsettled.remove(&task);
         self.clocks.iter_mut().for_each(|clocks| clocks.ended(task));
 
-        // The main thread may be left before another one, whose trap is still pending.
-        if let Some(breakpoints) = &mut self.breakpoints {
-            breakpoints.held.take_if(|held| *held == task);
-            if self.tasks.values().all(|other| other.process != process) {
-                breakpoints.ended(process);
-                self.spared.remove(&process);
-            }
+        self.breakpoints
+            .iter_mut()
+            .for_each(|breakpoints| _ = breakpoints.held.take_if(|held| *held == task));
+
+        self.leave_parked(process);
+        self.forget_unless_followed(process);
+    }
+
+    /// The main thread may be left before another one, whose trap is still pending.
+    fn forget_unless_followed(&mut self, process: Pid) {
+        if self.breakpoints.is_some() && self.tasks_of(process).next().is_none() {
+            self.breakpoints.iter_mut().for_each(|breakpoints| breakpoints.ended(process));
+            self.spared.remove(&process);
+            self.parked.remove(&process);
+            self.handlers.forget(process);
         }
     }
 
@@ -400,16 +474,10 @@ impl Tracer {
         let overdue = self.restarted.iter().filter(|(_, call)| call.is_overdue());
         overdue.for_each(|(task, _)| _ = trace::interrupt(*task));
 
-        let failure = self.attach(tree).err().map(SiteEvent::Failed);
+        self.end_hold_if(|this, _| this.rest_of_hold() == Some(Duration::ZERO));
+
+        let failure = self.attach(tree).err().map(SiteEvent::Untraceable);
         let events = self.breakpoints.iter_mut().flat_map(|breakpoints| breakpoints.events.drain(..));
         events.chain(failure).collect()
-    }
-}
-
-/// `None` for the error of a task that is about to exit.
-fn unless_ending<T>(task: Pid, result: io::Result<T>) -> io::Result<Option<T>> {
-    match result {
-        Err(_) if procfs::is_ending(task.as_raw_pid()) => Ok(None),
-        result => result.map(Some),
     }
 }

@@ -86,19 +86,20 @@ pub(crate) fn leave(pid: Pid, stop: Stop) -> io::Result<()> {
 
 /// Whether the `SIGTRAP` of a task comes from an instruction `int3`, and not from another process.
 pub(crate) fn is_at_breakpoint(pid: Pid) -> bool {
-    code_of_stop(pid) == Some(libc::SI_KERNEL)
+    signal_details(pid).is_ok_and(|details| details[2] == libc::SI_KERNEL)
 }
 
-/// Whether the child of a [`Stop::Child`] is a forked process. A thread and the child of `vfork` share the memory of their parent.
-pub(crate) fn has_forked(pid: Pid) -> bool {
-    code_of_stop(pid) == Some(libc::PTRACE_EVENT_FORK << 8 | libc::SIGTRAP)
+/// A `siginfo_t` has 128 bytes, and its third field is the code.
+pub(crate) type SignalDetails = [c_int; 32];
+
+pub(crate) fn signal_details(pid: Pid) -> io::Result<SignalDetails> {
+    let mut details: SignalDetails = [0; _];
+    request(libc::PTRACE_GETSIGINFO as _, pid, 0, details.as_mut_ptr().expose_provenance())?;
+    Ok(details)
 }
 
-fn code_of_stop(pid: Pid) -> Option<c_int> {
-    // A `siginfo_t` has 128 bytes, and its third field is the code.
-    let mut details = [0 as c_int; 32];
-    request(libc::PTRACE_GETSIGINFO as _, pid, 0, details.as_mut_ptr().expose_provenance()).ok()?;
-    Some(details[2])
+pub(crate) fn set_signal_details(pid: Pid, details: &SignalDetails) -> io::Result<()> {
+    request(libc::PTRACE_SETSIGINFO as _, pid, 0, details.as_ptr().expose_provenance())
 }
 
 /// Continues a task until its system call returns.

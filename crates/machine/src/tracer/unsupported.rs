@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use rustix::process::Pid;
 
@@ -28,7 +29,13 @@ impl Tracer {
         Err(UNSUPPORTED.to_owned())
     }
 
+    pub(crate) fn note_filters(&mut self, _: Pid, _: u32) {}
+
     pub(crate) fn release(&mut self) {}
+
+    pub(crate) fn rest_of_hold(&self) -> Option<Duration> {
+        None
+    }
 
     pub(crate) fn disarm(&mut self) {}
 

@@ -85,6 +85,11 @@ impl Registers {
         self.0.rax.cast_signed()
     }
 
+    /// At a stop for a system call: whether it is the one before the call.
+    pub(crate) fn is_before_call(&self) -> bool {
+        self.result() == -i64::from(libc::ENOSYS)
+    }
+
     pub(crate) fn set_result(&mut self, result: i64) {
         self.0.rax = result.cast_unsigned();
     }

@@ -16,7 +16,9 @@ async fn probe(mechanism: &str, guardian: &(dyn Fn() -> Command + Sync)) -> Prob
 #[tokio::test]
 async fn all_mechanisms_work_on_this_machine() {
     let probes = within(examine(&guardian_command)).await;
-    for needed in ["kernel", "guardian", "pause", "parent-death signal", "clock", "loopback", "sock_diag"] {
+    for needed in
+        ["kernel", "guardian", "pause", "parent-death signal", "clock", "sites", "loopback", "sock_diag"]
+    {
         let probe = probes.iter().find(|probe| probe.mechanism == needed).unwrap();
         assert!(probe.available, "{probe:?}");
     }

@@ -1,5 +1,6 @@
 //! The guardian with real processes: what it starts and reports, and that no process survives it.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::ffi::OsStr;
 use std::fs;
@@ -9,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use history::RunEvent;
-use machine::guardian::{ExitStatus, Guardian, GuardianError, Mounter, SpawnCommand};
+use machine::guardian::{ExitStatus, Guardian, GuardianError, Mounter, SpawnCommand, end_leftovers};
 use machine::procfs::{self, Identity};
 use rustix::process::Signal;
 use tokio::sync::mpsc;
@@ -288,6 +289,89 @@ async fn killed_guardian_leaves_no_process_and_is_noticed() {
         orchestrator.kill().unwrap();
         orchestrator.wait().unwrap();
     }
+}
+
+/// An orchestrator with a paused node, a running one, and one that starts a daemon when a file appears beside the report.
+#[tokio::test]
+async fn doomed_process() {
+    if !has_role("guardian::doomed") {
+        return;
+    }
+    let report = std::env::var(REPORT).unwrap();
+    let host = TestHost::new();
+    host.start_shell(&n(1), MESSY).await;
+    grown(&host, 3, 3).await;
+    host.start_shell(&n(2), "sleep 7714 & sleep 7715; exit").await;
+    host.processes.pause(&n(1)).await.unwrap();
+
+    let late = format!("while [ ! -e {report}.go ]; do sleep 0.01; done; setsid sleep 7716; exit");
+    host.start_shell(&n(3), &late).await;
+    fs::write(report, "").unwrap();
+    std::future::pending().await
+}
+
+#[tokio::test]
+async fn processes_end_with_both_parents_or_with_the_next_command_which_spares_a_living_run() {
+    if !is_alone(
+        "guardian::processes_end_with_both_parents_or_with_the_next_command_which_spares_a_living_run",
+    ) {
+        return;
+    }
+    let living = TestHost::new();
+    living.start_shell(&n(1), MESSY).await;
+    grown(&living, 3, 3).await;
+
+    let report = living.path("report");
+    let mut command = role_command("guardian::doomed");
+    command.env(REPORT, &report).env("TMPDIR", living.directory.path()).stdout(Stdio::null());
+    let mut orchestrator = command.spawn().unwrap();
+    eventually("the nodes run", || report.exists()).await;
+
+    // A stopped guardian cannot find the daemon. Neither parent gets the time to clean up.
+    let pid = orchestrator.id().cast_signed();
+    let parents = BTreeSet::from([pid, procfs::children(pid)[0]].map(|pid| procfs::identity(pid).unwrap()));
+    parents.iter().for_each(|parent| assert!(parent.signal(Signal::STOP)));
+    eventually("both are stopped", || procfs::TaskCount::of(&parents).all_stopped()).await;
+
+    fs::write(report.with_extension("go"), "").unwrap();
+    let is_daemon = |process: &Identity| {
+        fs::read(format!("/proc/{}/cmdline", process.pid)).is_ok_and(|line| line == b"sleep\x007716\0")
+    };
+    eventually("the daemon runs", || procfs::descendants(pid).iter().any(is_daemon)).await;
+    let (daemon, others): (Vec<_>, Vec<_>) = procfs::descendants(pid).into_iter().partition(is_daemon);
+
+    parents.iter().for_each(|parent| _ = parent.signal(Signal::KILL));
+    orchestrator.wait().unwrap();
+    eventually("the kernel has ended the others", || !others.iter().any(Identity::is_alive)).await;
+
+    end_leftovers();
+    eventually("the daemon has ended", || !daemon[0].is_alive()).await;
+    assert_eq!(living.tasks(&n(1)).running, 3);
+}
+
+#[test]
+fn supervisor_process() {
+    if has_role("guardian::supervisor") {
+        machine::guardian::supervise(&"sh".into(), &["-c".into(), "sleep 7717; exit".into()]).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn client_program_ends_with_its_killed_parent() {
+    if !is_alone("guardian::client_program_ends_with_its_killed_parent") {
+        return;
+    }
+    let mut parent = role_command("guardian::supervisor").stdin(Stdio::piped()).spawn().unwrap();
+    let pid = parent.id().cast_signed();
+    eventually("the program has a child", || procfs::descendants(pid).len() == 2).await;
+    let program = procfs::descendants(pid);
+
+    parent.kill().unwrap();
+    parent.wait().unwrap();
+
+    // The parent may have been killed right after the start, before the program had a lifeline.
+    end_leftovers();
+    eventually("both have ended", || !program.iter().any(Identity::is_alive)).await;
 }
 
 #[tokio::test]

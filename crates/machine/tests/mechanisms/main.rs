@@ -12,3 +12,5 @@ mod guardian;
 mod links;
 mod router;
 mod switch;
+#[cfg(target_arch = "x86_64")]
+mod tracer;

@@ -139,7 +139,10 @@ impl Trap {
         let mut obstacle = "no node can be chosen".to_owned();
         for node in nodes {
             let kind = (SiteUse::Sweep, steady_phase(cluster, node).await);
-            let watch = cluster.processes().watch_sites(node).await;
+            let watch = cluster.processes().watch_sites(node).await.map(|mut watch| {
+                watch.hold_limit = cluster.request_timeout() / HELD_SHARE;
+                watch
+            });
             match watch.and_then(|watch| Ambush::new(watch, kind, &choice)) {
                 Ok(ambush) => _ = self.1.lock().spawn(Arc::clone(&self.0).hold_threads(ambush)),
                 Err(why) => obstacle = format!("{node}: {why}"),

@@ -16,14 +16,17 @@ const HOLD_SECONDS: (f64, f64) = (0.002, 0.064);
 const TIMEOUT_PARTS: u32 = 4;
 
 impl Playing<'_> {
-    pub(super) async fn holds(&mut self, watch: SiteWatch) -> Result<(), FaultError> {
+    pub(super) async fn holds(&mut self, mut watch: SiteWatch) -> Result<(), FaultError> {
         let cluster = self.cluster;
         let node = self.series.node.clone();
         let program = watch.program.clone();
 
+        let shortest_timeout = cluster.election_timeout().min(cluster.request_timeout());
+        let longest = Duration::from_secs_f64(HOLD_SECONDS.1).min(shortest_timeout / TIMEOUT_PARTS);
+        watch.hold_limit = longest;
+
         let kind = (SiteUse::Hold, steady_phase(cluster, &node).await);
         let mut ambush = Ambush::new(watch, kind, &self.series.choice).map_err(NotApplicable)?;
-        let longest = cluster.election_timeout().min(cluster.request_timeout()) / TIMEOUT_PARTS;
         let asked = cluster.roles().serving_nodes();
         let asked = asked.iter().find(|serving| **serving == node).or(asked.first());
 
@@ -34,8 +37,7 @@ impl Playing<'_> {
             let drawn = self.series.rng.log_even(HOLD_SECONDS.0, HOLD_SECONDS.1);
 
             // A rare site does not come again soon, so it gets a long hold.
-            let length =
-                Duration::from_secs_f64(if hit.is_rare { HOLD_SECONDS.1 } else { drawn }).min(longest);
+            let length = if hit.is_rare { longest } else { Duration::from_secs_f64(drawn).min(longest) };
             let step = if hit.is_rare { KeyStep::ChangeResting } else { KeyStep::ReadOpen };
             asked.inspect(|asked| cluster.begin_keys(step, asked));
             sleep_until(hit.since + length).await;
@@ -43,7 +45,8 @@ impl Playing<'_> {
             ambush.watch.release();
             rest = length;
             let site = name_of(&program, hit.site);
-            let detail = format!("a thread of {node} was held in `{site}` for {:.0?}", hit.since.elapsed());
+            let lasted = hit.since.elapsed().min(longest);
+            let detail = format!("a thread of {node} was held in `{site}` for {lasted:.0?}");
             self.record(&program, hit.site, hit.since, detail).await;
         }
         Ok(())

@@ -16,6 +16,8 @@ use crate::terms::cluster::operate;
 /// The shortest hold outlasts a batch of commits, which many stores save ten times a second. The longest waits for an operation.
 const SHORTEST_HOLD: Duration = Duration::from_millis(130);
 const LONGEST_HOLD: Duration = Duration::from_millis(300);
+/// The guardian ends a hold after this time, which leaves some for the kill.
+const HOLD_LIMIT: Duration = Duration::from_millis(350);
 /// The shortest and the longest time between the end of a hold and a later kill, in seconds.
 const AFTERWARDS_SECONDS: (f64, f64) = (0.01, 0.1);
 /// The first part of its time, in which the load goes on.
@@ -24,9 +26,10 @@ const LOADED_SHARE: f64 = 0.125;
 const WRITE_PAUSE: Duration = Duration::from_millis(10);
 
 impl Playing<'_> {
-    pub(super) async fn sweep(&mut self, watch: SiteWatch) -> Result<(), FaultError> {
+    pub(super) async fn sweep(&mut self, mut watch: SiteWatch) -> Result<(), FaultError> {
         let cluster = self.cluster;
         let node = self.series.node.clone();
+        watch.hold_limit = HOLD_LIMIT;
 
         let kind = (SiteUse::Sweep, steady_phase(cluster, &node).await);
         let mut ambush = Ambush::new(watch, kind, &self.series.choice).map_err(NotApplicable)?;
@@ -84,21 +87,25 @@ impl Playing<'_> {
         beside: &str,
     ) -> Result<(), FaultError> {
         let program = ambush.watch.program.clone();
-        let mut detail = format!(
-            "{} was killed in `{}`, where a thread had waited for {:.0?}{beside}",
-            self.series.node,
-            name_of(&program, hit.site),
-            hit.since.elapsed()
-        );
+        let held = hit.since.elapsed();
+        let mut later = held.checked_sub(HOLD_LIMIT);
 
         // Two visits of a site have both: what the thread had not done yet, and what it did too late.
         if (program.lot(hit.site) % 2 + u64::from(ambush.visits(hit.site))).is_multiple_of(2) {
             let (shortest, longest) = AFTERWARDS_SECONDS;
-            let later = Duration::from_secs_f64(self.series.rng.log_even(shortest, longest));
+            let pause = Duration::from_secs_f64(self.series.rng.log_even(shortest, longest));
             ambush.watch.disarm();
-            sleep(later).await;
-            detail = detail.replacen("killed in", &format!("killed {later:.0?} after it went on in"), 1);
+            sleep(pause).await;
+            later = Some(later.unwrap_or_default() + pause);
         }
+
+        let when = later.map(|later| format!("{later:.0?} after it went on ")).unwrap_or_default();
+        let detail = format!(
+            "{} was killed {when}in `{}`, where a thread had waited for {:.0?}{beside}",
+            self.series.node,
+            name_of(&program, hit.site),
+            held.min(HOLD_LIMIT)
+        );
 
         self.perform("kill V").await?;
         self.record(&program, hit.site, hit.since, detail).await;

@@ -206,6 +206,9 @@ impl Playing<'_> {
     }
 
     async fn learn_steady(&mut self, mut watch: SiteWatch) -> Result<Walk, FaultError> {
+        // A node may serve beside a held thread for this long, before it is killed.
+        watch.hold_limit = self.cluster.election_timeout() + LEAST_LIFE;
+
         let program = watch.program.clone();
         let phase = steady_phase(self.cluster, &self.series.node).await;
         let all = &program.sites.sites;
