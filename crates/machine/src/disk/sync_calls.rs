@@ -12,16 +12,16 @@ use std::{fs, io};
 
 use history::Clock;
 use libc::{seccomp_notif, seccomp_notif_resp};
+use procfs_core::process::MountInfos;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 
 use super::Disk;
-use crate::seccomp;
+use crate::{procfs, seccomp};
 
-/// How `proc_pid_mountinfo(5)` ends the optional fields of a simulated disk, and names its type.
-const TYPE_OF_DISKS: &str = " - fuse.shakedown ";
+const TYPE_OF_DISKS: &str = "fuse.shakedown";
 
 /// Makes the calls of this process and its descendants wait for the returned listener.
 pub(crate) fn hold() -> io::Result<OwnedFd> {
@@ -97,10 +97,8 @@ async fn answer(listener: &OwnedFd, disks: &[Arc<Disk>], clock: Clock) {
 /// `None` if the thread hides its descriptors. This process must not access a disk that it serves, so it reads only `/proc`.
 fn is_on_simulated_disk(thread: u32, descriptor: i32) -> Option<bool> {
     let about_file = fs::read_to_string(format!("/proc/{thread}/fdinfo/{descriptor}")).ok()?;
-    let id = about_file.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim();
+    let id: i32 = about_file.lines().find_map(|line| line.strip_prefix("mnt_id:"))?.trim().parse().ok()?;
 
-    let mounts = fs::read(format!("/proc/{thread}/mountinfo")).ok()?;
-    let mounts = String::from_utf8_lossy(&mounts);
-    let mount = mounts.lines().find(|line| line.split(' ').next() == Some(id))?;
-    Some(mount.contains(TYPE_OF_DISKS))
+    let mounts: MountInfos = procfs::parsed(thread.cast_signed(), "mountinfo")?;
+    Some(mounts.iter().find(|mount| mount.mnt_id == id)?.fs_type == TYPE_OF_DISKS)
 }

@@ -1,27 +1,22 @@
 //! Whether this process is about to reach its own limits of memory. The kernel enforces those of the machine and of control groups
 //! by killing a process instead.
 
-use std::fs;
-
+use procfs_core::process::StatM;
 use rustix::param::page_size;
 use rustix::process::{Resource, getrlimit};
 
+use crate::procfs;
+
 /// The stacks of a few threads, which is what a run needs to end in order.
 const RESERVE_BYTES: u64 = 8 << 20;
-/// Each limit, and the field of `proc_pid_statm(5)` that counts towards it.
-const LIMITS: [(Resource, usize); 2] = [(Resource::As, 0), (Resource::Data, 5)];
 
 pub(super) fn is_scarce() -> bool {
-    LIMITS.into_iter().any(|(resource, field)| {
-        let used = || {
-            let text = fs::read_to_string("/proc/self/statm").ok()?;
-            let pages: u64 = text.split_whitespace().nth(field)?.parse().ok()?;
-            Some(pages * page_size() as u64)
-        };
-        getrlimit(resource)
-            .current
-            .is_some_and(|limit| used().is_some_and(|used| used + RESERVE_BYTES > limit))
-    })
+    let is_near = |resource: Resource, pages: fn(StatM) -> u64| {
+        let used = || Some(pages(procfs::parsed(procfs::own_pid(), "statm")?) * page_size() as u64);
+        let limit = getrlimit(resource).current;
+        limit.is_some_and(|limit| used().is_some_and(|used| used + RESERVE_BYTES > limit))
+    };
+    is_near(Resource::As, |memory| memory.size) || is_near(Resource::Data, |memory| memory.data)
 }
 
 /// glibc reserves 64 MiB of addresses for the arena of each thread; see `M_ARENA_MAX` in `mallopt(3)`. Under a limit, a few threads

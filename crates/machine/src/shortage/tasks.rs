@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use procfs_core::{FromRead, LoadAverage};
 use rustix::process::{Resource, getrlimit, getuid};
 
 use crate::procfs;
@@ -47,10 +48,8 @@ fn is_user_near_limit() -> bool {
     of_machine().is_some_and(is_near) && is_near(of_user(user.as_raw()))
 }
 
-/// The fourth field is `RUNNING/ALL` (`proc_loadavg(5)`).
 fn of_machine() -> Option<u64> {
-    let text = fs::read_to_string("/proc/loadavg").ok()?;
-    text.split_whitespace().nth(3)?.split_once('/')?.1.parse().ok()
+    Some(LoadAverage::from_file("/proc/loadavg").ok()?.max.into())
 }
 
 /// The folder of a process's threads has two links, and one more for each (`proc_task_getattr` in `fs/proc/base.c`).
