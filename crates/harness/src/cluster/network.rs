@@ -199,6 +199,7 @@ impl Host<'_> {
     /// The link of clients, to a port that the run chooses.
     async fn with_client_link(&self) -> anyhow::Result<NodeAddresses> {
         let Self { node, links, .. } = self;
+        machine::doctor::require_tcp_diag()?;
         let listens = ListenAddresses { clients: self.own(CLIENT_PORT), peers: self.own(PEER_PORT) };
 
         let endpoint =
@@ -241,6 +242,7 @@ impl Host<'_> {
             check_free(self.block.side(Side::Own, self.position), ports)?;
         }
         for &port in &ports.clients {
+            machine::doctor::require_tcp_diag()?;
             let opened = links.listen_clients(self.outside(Side::Clients, port), node, self.own(port)).await;
             opened.with_context(|| taken(port))?;
         }
