@@ -20,7 +20,10 @@ impl System {
         let question = description.status.as_ref().and_then(|status| status.ask.as_ref());
         let mut actions = check::actions(description).flat_map(|(action, _)| action.commands());
         let programs = [
-            ("the client program", matches!(description.client, Client::Program(_))),
+            (
+                "the client program",
+                matches!(&description.client, Client::Program(words) if !words.is_empty()),
+            ),
             ("`ask` of [status]", matches!(question, Some(Question::Command(words)) if is_outside(words))),
             ("the commands of actions", actions.any(is_outside)),
             ("the commands of faults", !description.fault.is_empty()),
