@@ -46,6 +46,26 @@ fn finds(bug: &str, summary: &str) {
 }
 
 #[test]
+fn node_gets_the_places_of_toolchains_and_its_failed_start_names_the_other_variables() {
+    let dir = Folder::new();
+    dir.write("home/.cargo/config.toml", "");
+    dir.write(
+        "kv.toml",
+        r#"name = "kv"
+        nodes = 1
+        port = 8001
+        command = ["sh", "-c", "echo got $CARGO_HOME $KV_MODE; exit 1"]
+        client.redis = { read = "GET {key}", write = "SET {key} {value}" }"#,
+    );
+
+    let printed =
+        dir.bash(5, "env -i PATH=\"$PATH\" HOME=$PWD/home KV_MODE=not-to-be-shown \"$0\" run kv.toml");
+
+    assert_has(&printed, &["home/.cargo", "lacked KV_MODE"]);
+    assert!(!printed.contains("not-to-be-shown"), "{printed}");
+}
+
+#[test]
 fn client_that_answers_fail_for_an_applied_write_is_found() {
     finds("fail", "answered `fail`, but the write took effect");
 }

@@ -93,6 +93,29 @@ fn fixed_addresses_hooks_input_and_published_ports_work() {
     machine.run(0, &format!("{NO_FAULTS} --test ./test"));
 }
 
+#[test]
+fn program_on_the_machine_needs_consent_beside_a_fixed_address_that_a_host_can_have() {
+    let services = json!({
+        "db": { "command": REDIS, "expose": ["6379"], "networks": { "own": { "ipv4_address": "172.28.0.9" } } },
+    });
+    let client = "client.redis = { read = 'GET {key}', write = 'SET {key} {value}' }";
+    let Some(machine) = composed(Rights::User, services, client) else { return };
+    machine.dir.write("clean", "#!/bin/sh");
+    let description = machine.dir.read("kv.toml");
+    let with_operation = |command: &str| {
+        machine.dir.write("kv.toml", &format!("{description}\noperations.clean = {command}"));
+    };
+
+    with_operation("['redis-cli', 'save']");
+    machine.run(0, NO_FAULTS);
+
+    with_operation("['./clean']");
+    for command in [NO_FAULTS, "try kv.toml", "crashes kv.toml"] {
+        assert_has(&machine.run(2, command), &["fixed address 172.28.0.9", "--yes"]);
+    }
+    machine.run(0, &format!("{NO_FAULTS} --yes"));
+}
+
 /// Reports a failure through the vendor's library if there is one, as all SDKs do.
 const SDK: &str = r#"
     #include <dlfcn.h>

@@ -121,11 +121,13 @@ async fn only_one_node_ever_loses_its_data_if_progress_is_not_reported() {
 }
 
 #[tokio::test]
-async fn overlapping_faults_do_not_add_up_to_two_losses_or_to_a_lost_quorum() {
+async fn overlapping_faults_do_not_add_up_to_two_losses_or_to_two_existing_nodes() {
     for loses_data in [true, false] {
         let mut scene = with_losses(true).await;
         scene.system().custom.as_mut().unwrap().loses_data = loses_data;
         scene.system().keeps_quorum = !loses_data;
+        // The quorum alone would allow both at once.
+        scene.system().min_up = Some(1).filter(|_| !loses_data);
 
         let both = [("custom:a", "nodes n1"), ("custom:b", "nodes n2")]
             .map(|(kind, selector)| fault(Duration::ZERO, A_WHILE, kind, selector));

@@ -93,6 +93,8 @@ pub(crate) struct Behaviour {
     pub(crate) loses_reads: bool,
     pub(crate) custom: Option<CustomFault>,
     pub(crate) keeps_quorum: bool,
+    /// The quorum, if it is not a majority.
+    pub(crate) min_up: Option<usize>,
     /// The node that does not catch up.
     pub(crate) behind: Option<NodeId>,
     /// The number of requests for the leader.
@@ -278,6 +280,12 @@ impl Cluster for FakeCluster {
 
     fn reports_progress(&self, node: &NodeId) -> bool {
         self.system().applied.contains_key(node)
+    }
+
+    fn roles(&self) -> history::Roles {
+        let mut roles = history::Roles::uniform(self.processes.nodes()).all().to_vec();
+        roles[0].min_up = self.system().min_up;
+        history::Roles::new(roles)
     }
 
     fn keeps_quorum(&self) -> bool {
