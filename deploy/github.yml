@@ -29,7 +29,8 @@ jobs:
     if: >-
       github.event_name == 'pull_request' || github.event_name == 'push' || inputs.baseline
       || vars.SHAKEDOWN_SHARDS == '' || vars.SHAKEDOWN_SHARDS == '1'
-    runs-on: &runner ubuntu-24.04
+    # The clients of shipped systems need Python 3.14 or later, which older runners lack.
+    runs-on: &runner ubuntu-26.04
     timeout-minutes: 175
     env:
       STEP: ${{ github.event_name == 'pull_request' && 'short' || (github.event_name == 'push' || inputs.baseline) && 'release' || 'nightly' }}

@@ -8,7 +8,7 @@ set -eu
 # Where shakedown comes from. Set either a release archive (a URL or a file) and its checksum,
 archive=''
 sha256=''
-# or a git repository and the full hash of a commit. That needs rustup and a C compiler.
+# or a git repository and the full hash of a commit. That needs a C compiler; without Cargo, the job downloads Rust for this build.
 repository=''
 commit=''
 
@@ -43,6 +43,12 @@ objection=$out/objection.md
 shared=$out/shards
 PATH="$PWD/$out/bin:$PATH"
 
+# Cassandra 5 does not run on Java 25, the default of GitHub's runners.
+older_java=${JAVA_HOME_21_X64:-}
+case " $systems " in
+  *' cassandra '*) [ -z "$older_java" ] || PATH="$older_java/bin:$PATH" ;;
+esac
+
 fail() {
   echo "$0: $1" >&2
   exit 2
@@ -66,8 +72,21 @@ compile_commit() {
   git -C "$1" checkout --quiet FETCH_HEAD
   [ "$(git -C "$1" rev-parse HEAD)" = "$commit" ] || fail "'$commit' is not the full hash of a commit"
 
-  (cd "$1" && cargo build --release --locked --target-dir target)
+  (
+    cd "$1"
+    command -v cargo >/dev/null || get_rust
+    cargo build --release --locked --target-dir target
+  )
   mv "$1/target/release/shakedown" $out/bin/
+}
+
+# Installs the toolchain that the current folder names, below that folder. An image has either a new Python or Rust.
+get_rust() {
+  export RUSTUP_HOME="$PWD/target/rustup" CARGO_HOME="$PWD/target/cargo"
+  PATH="$CARGO_HOME/bin:$PATH"
+  curl --fail --silent --show-error --location --proto '=https' --retry 3 --output rustup-init.sh https://sh.rustup.rs
+  sh rustup-init.sh -y --no-modify-path --default-toolchain none
+  rustup toolchain install
 }
 
 get_shakedown() {

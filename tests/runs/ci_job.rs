@@ -92,8 +92,31 @@ fn pinned_commit_is_built_and_not_the_newest() {
     dir.run(0, &format!("new mykv --ci gitlab {address}"));
 
     assert_has(&dir.bash(0, &format!("{STEP}install")), &["pinned build"]);
-    assert_has(&dir.read(GITLAB), &["image: rust:"]);
+    assert_has(&dir.read(GITLAB), &["image: python:3.14"]);
     assert_has(&dir.read("campaign.toml"), &["\ntarget = \"mykv/mykv.toml\""]);
+
+    // That image has no Rust. This `curl` stands for the installer, and its `cargo` for the build.
+    let installer = r#"mkdir -p $CARGO_HOME/bin target/release && cd $CARGO_HOME/bin && ln -s /bin/true rustup && ln -s /bin/true cargo
+        cd - && printf '#!/bin/sh\necho downloaded toolchain' >target/release/shakedown && chmod +x target/release/shakedown"#;
+    dir.write("installer", installer);
+    dir.write("tools/curl", &format!("#!/bin/sh\ncp {} rustup-init.sh", dir.join("installer").display()));
+
+    let tools =
+        "chmod +x tools/curl && ln -s $(which sh git cat cp rm mv ln chmod mkdir mktemp uname) tools/";
+    let install = format!("{tools} && rm -r shakedown-out && PATH=$PWD/tools sh ci/shakedown.sh install");
+    assert_has(&dir.bash(0, &install), &["downloaded toolchain"]);
+}
+
+#[test]
+fn github_job_has_the_python_and_the_java_of_a_shipped_system() {
+    let dir = Folder::new();
+    dir.run(0, "new --ci github --target cassandra");
+    assert_has(&dir.read(GITHUB), &["ubuntu-26.04"]);
+
+    dir.write("shakedown-out/bin/shakedown", "#!/bin/sh\necho \"$PATH\"");
+    let build =
+        format!("chmod +x shakedown-out/bin/shakedown; export JAVA_HOME_21_X64=/java-21; {STEP}build");
+    assert_has(&dir.bash(0, &build), &["/java-21/bin:"]);
 }
 
 #[test]

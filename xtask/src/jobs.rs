@@ -9,6 +9,8 @@ use crate::process::execute;
 use crate::python::{LINTERS, Tools};
 
 const ACTIONLINT: &str = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12";
+/// That release is older than this runner.
+const NEWER_RUNNER: &str = r#"label "ubuntu-26\.04" is unknown"#;
 
 pub(crate) fn check_script_and_gitlab(root: &Path) -> anyhow::Result<()> {
     let tools = Tools::install(root, LINTERS)?;
@@ -23,7 +25,7 @@ pub(crate) fn check_script_and_gitlab(root: &Path) -> anyhow::Result<()> {
 pub(crate) fn check_github(root: &Path) -> anyhow::Result<()> {
     execute(
         Command::new("go")
-            .args(["run", ACTIONLINT, "deploy/github.yml", "deploy/release.yml"])
+            .args(["run", ACTIONLINT, "-ignore", NEWER_RUNNER, "deploy/github.yml", "deploy/release.yml"])
             .current_dir(root),
     )
 }

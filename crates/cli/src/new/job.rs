@@ -28,8 +28,6 @@ const GITLAB: &str = include_str!("gitlab-ci.yml");
 /// The budget of the step `nightly` in the script.
 const NIGHTLY_MINUTES: u32 = 20;
 const EMPTY_BUILD: &str = "  : # for example: make";
-const USUAL_IMAGE: &str = "python:3.14-bookworm";
-const RUST_IMAGE: &str = concat!("rust:", env!("CARGO_PKG_RUST_VERSION"), "-bookworm");
 
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "A job for your repository")]
@@ -96,7 +94,7 @@ impl JobArgs {
 
         match service {
             Service::Github => draft.add(GITHUB_PATH, GITHUB),
-            Service::Gitlab => self.add_gitlab(draft),
+            Service::Gitlab => Self::add_gitlab(draft),
         }
         draft.steps.push(format!(
             "commit the files to the default branch. The job explores for {NIGHTLY_MINUTES} minutes a night: {} minutes \
@@ -106,18 +104,15 @@ impl JobArgs {
         Ok(())
     }
 
-    fn add_gitlab(&self, draft: &mut Draft) {
-        let image = if self.git.is_some() { RUST_IMAGE } else { USUAL_IMAGE };
-        let text = GITLAB.replace(USUAL_IMAGE, image);
-
+    fn add_gitlab(draft: &mut Draft) {
         match internal::files::read_text(GITLAB_PATH.as_ref(), internal::files::TEXT_LIMIT_MIB) {
             Ok(others) if !others.contains(SCRIPT_PATH) => {
-                let (text, notes) = super::gitlab::fitted(&text, &others);
+                let (text, notes) = super::gitlab::fitted(GITLAB, &others);
                 draft.add(GITLAB_INCLUDED_PATH, text);
                 draft.steps.push(format!("{GITLAB_PATH}: add `include: {GITLAB_INCLUDED_PATH}`"));
                 draft.steps.extend(notes);
             }
-            _ => draft.add(GITLAB_PATH, text),
+            _ => draft.add(GITLAB_PATH, GITLAB),
         }
         draft.steps.push("add a schedule in GitLab, under Build > Pipeline schedules".to_owned());
     }
