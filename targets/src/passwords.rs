@@ -3,12 +3,16 @@
 //! The syntax of a text is not known: in `password=a&b` the password of a URL is `a`, and that of libpq is `a&b`. Each likely
 //! reading is returned, because a wrong one only removes too much from a log. A password that nothing marks is not found.
 
+mod parts;
+
 use std::sync::LazyLock;
 
 use internal::lists::distinct;
 use internal::text::LEAST_SECRET_CHARS;
 use percent_encoding::percent_decode_str;
 use regex_lite::Regex;
+
+pub use self::parts::{in_urls, is_long, is_paths, is_random, parts};
 
 /// The name of a password, by its end. So `password_encryption` and `--password-file` are not among them.
 const NAME: &str = r"[\w.-]*(?:pass(?:word|wd|phrase)?|pwd|secret|token|credentials?|masterauth|(?:access|account|api|master|private|secret)[-_.]?key)";
@@ -95,8 +99,12 @@ pub fn in_typed(words: &[String]) -> Vec<String> {
             variables.extend(parts.next().zip(parts.next()));
         }
 
-        // A number is a limit, such as `MAX_KEYS`.
-        variables.retain(|(name, value)| is_secret_name(name) && value.parse::<u32>().is_err());
+        // A number is a limit, as in `MAX_KEYS` and `TOKEN_TTL`, unless the name ends with the word.
+        let is_limit = |name: &str, value: &str| {
+            value.parse::<u32>().is_ok()
+                && !SECRET_WORDS.iter().any(|word| name.to_uppercase().ends_with(word))
+        };
+        variables.retain(|(name, value)| is_secret_name(name) && !is_limit(name, value));
         found.extend(variables.into_iter().map(|(_, value)| value.to_owned()));
 
         for header in HEADER.captures_iter(argument) {

@@ -214,6 +214,17 @@ pub enum Situation<'a> {
     ValidWithoutFaults { nodes: usize },
 }
 
+/// What the programs of a target get from the environment of shakedown, besides its [secrets](Configuration::secrets).
+#[derive(Debug, Clone, Default)]
+pub struct Inheritance {
+    /// Whether one of them gets all variables.
+    pub is_whole: bool,
+    /// The settings of nodes into which a Compose file may have put the values of variables.
+    pub texts_of_nodes: Vec<String>,
+    /// The variables that have no secrets.
+    pub public: Vec<String>,
+}
+
 /// A system under test. The first four methods are required; the next ones have defaults, and the last ones are
 /// derived from the properties.
 pub trait Target: Send + Sync {
@@ -261,6 +272,10 @@ pub trait Target: Send + Sync {
 
     fn configuration(&self) -> &dyn Configuration {
         &configuration::Empty
+    }
+
+    fn inheritance(&self) -> Inheritance {
+        Inheritance::default()
     }
 
     fn faults(&self) -> FaultPolicy {

@@ -26,6 +26,10 @@ fn downloaded(options: &str) -> (Folder, Summary) {
     let description = tutorial::file("kv.toml")
         .replace(r#"["python3", "kv.py","#, r#"["./kv","#)
         .replace("[client.http]", "env = { TOKEN = \"{env.TOKEN}\" }\n[client.http]");
+
+    // The data of nodes that got a secret is withheld.
+    let public = if options.contains("crashes") { "public_env = ['TOKEN']\n" } else { "" };
+    let description = format!("{public}{description}");
     for (folder, forgets) in [("new", true), ("old", false)] {
         project.write(&format!("{folder}/kv.toml"), &description);
         project.write(&format!("{folder}/kv"), &server(forgets));
@@ -53,7 +57,9 @@ fn downloaded(options: &str) -> (Folder, Summary) {
     }
     drop(project);
 
-    reviewer.bash(1, &format!("grep -r {SECRET} report"));
+    if public.is_empty() {
+        reviewer.bash(1, &format!("grep -r {SECRET} report"));
+    }
     let texts = "--include='*.html' --include='*.md' --include=README.txt";
     reviewer.bash(
         1,
@@ -137,8 +143,7 @@ fn finding_of_a_crash_test_starts_and_is_repeated() {
     let (_, repeat) = instruction(&reviewer, &file, "To repeat the test");
     assert_has(&reviewer.bash(1, &typed(&run, &repeat.replace("PATH/TO", fresh))), &["1 of 1 reproduced"]);
 
-    let (advice, start) = instruction(&reviewer, &file, "To start the server");
-    assert_has(&advice, &["`TOKEN`"]);
+    let (_, start) = instruction(&reviewer, &file, "To start the server");
     let line = typed(&run, &format!("exec env {} >../../../../started", start.replace("PATH/TO", fresh)));
     let mut bash = std::process::Command::new("bash");
     let mut script =

@@ -135,6 +135,7 @@ fn report(dir: &Folder) -> (Summary, String) {
     for page in ["index.html".to_owned(), format!("{run}/report.html")] {
         assert_has(&dir.read(&format!("shakedown-out/report/{page}")), &["because it contains a secret"]);
     }
+    assert_has(&dir.read(&format!("shakedown-out/report/{run}/report.html")), &["from <code>ADMIN</code>"]);
     (summary, run)
 }
 
@@ -193,6 +194,38 @@ fn entry_that_the_page_offers_tolerates_a_hidden_symptom() {
     assert_has(&dir.run(0, &format!("{night} --out second")), &["2 known"]);
 }
 
+/// The step `report` lacks the variables, as a merge on another machine does.
+#[test]
+fn test_that_prints_its_environment_publishes_no_long_value_and_withholds_nothing() {
+    let dir = Folder::in_memory();
+    dir.write("kv.py", &tutorial::file("kv.py"));
+    let command = r#"command = ["python3", "kv.py", "{ip}", "{port}", "{data}"]"#;
+    let test = "[workload.test]\nrun = ['sh', '-c', 'env | grep -E \"^(SHOP|CI|AUTH)_\"; exit 1']"
+        .replace('\'', "'''");
+    dir.write(
+        "kv.toml",
+        &["name = 'kv'", "nodes = 1", command, "port = 8001", "public_env = ['SHOP_REGION']", &test]
+            .join("\n"),
+    );
+    for service in ["github", "gitlab"] {
+        dir.run(0, &format!("new --ci {service} --target kv.toml"));
+    }
+    dir.bash(0, "git init -q && git add . && mkdir -p shakedown-out/bin && ln -s $0 shakedown-out/bin/");
+
+    let variables = "SHOP_PAT=Kqzvw-of-a-test SHOP_HOOK=https://example.org/Kqzvw0123456789 SHOP_REGION=europe-north-1 \
+        CI_JOB_TOKEN=Kqzvw-of-the-runner CI_PROJECT_PATH=shop/key-value-store AUTH_SCOPE=port";
+    step(&dir, 5, variables, "short --time-limit 1s -- --faults none");
+    step(&dir, 0, "", "report");
+
+    let leaks = Vec::from_iter(published(&dir).into_iter().filter(|path| reveals(path)));
+    assert!(leaks.is_empty(), "{leaks:#?}");
+
+    let copy = "shakedown-out/report/runs/*/*-1";
+    let history = dir.bash(0, &format!("zcat {copy}/history.jsonl.gz"));
+    assert_has(&history, &["SHOP_PAT=[removed]", "SHOP_REGION=europe-north-1", "=shop/key-value-store"]);
+    assert!(!dir.bash(0, &format!("cat {copy}/withheld.json")).contains("path"));
+}
+
 mod long {
     use super::*;
     use crate::common::has;
@@ -205,6 +238,12 @@ mod long {
         let (first, run) = report(&dir);
         assert_eq!(ids(&first).len(), 1);
 
+        // The token is only in errors. A history that has a secret as a value is withheld.
+        assert_has(&dir.run(1, &format!("check shakedown-out/report/{run}")), &["unreadable: [removed]"]);
+        dir.write(
+            &format!("shakedown-out/report/{run}/withheld.json"),
+            r#"{"schema":1,"files":[{"path":"history.jsonl.gz","reason":"secret"}]}"#,
+        );
         for command in ["check", "report"] {
             let refusal = dir.run(2, &format!("{command} shakedown-out/report/{run}"));
             assert_has(&refusal, &["`history.jsonl.gz` is withheld, because it contains a secret"]);

@@ -47,6 +47,13 @@ pub fn parse_variant<T: strum::VariantArray + ToString + Copy>(name: &str) -> Re
     Err(format!("`{name}` is not `{}` or `{last}`", names.join("`, `")))
 }
 
+/// The bytes that hexadecimal digits stand for.
+pub fn from_hex(digits: &str) -> Option<Vec<u8>> {
+    let digit = |byte: u8| char::from(byte).to_digit(16).map(|digit| digit as u8);
+    let (pairs, []) = digits.as_bytes().as_chunks::<2>() else { return None };
+    pairs.iter().map(|&[high, low]| Some((digit(high)? << 4) | digit(low)?)).collect()
+}
+
 /// At most `limit` characters of a text, and `…` if it has more.
 ///
 /// Use this for everything that a server or a client wrote: a run recognizes the first part of a secret only by that mark.

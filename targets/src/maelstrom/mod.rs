@@ -30,8 +30,8 @@ use self::topology::Topology;
 use crate::search::is_executable;
 use crate::{
     CatchUp, ClientFinding, ClientOptions, Clients, Control, DefaultFaults, Executable, FaultPolicy,
-    IsolationLevel, Launch, Leadership, NodeCommand, ProbeFailure, ProcessOptions, Properties, Provider,
-    Routes, Server, Situation, Start, StatusFields, StatusProbe, Target,
+    Inheritance, IsolationLevel, Launch, Leadership, NodeCommand, ProbeFailure, ProcessOptions, Properties,
+    Provider, Routes, Server, Situation, Start, StatusFields, StatusProbe, Target,
 };
 
 /// The names of workloads in Maelstrom, and here.
@@ -119,6 +119,10 @@ impl Target for Maelstrom {
 
     fn control(&self) -> &dyn Control {
         self
+    }
+
+    fn inheritance(&self) -> Inheritance {
+        Inheritance { is_whole: true, ..Inheritance::default() }
     }
 
     fn faults(&self) -> FaultPolicy {

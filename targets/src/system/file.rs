@@ -117,7 +117,7 @@ pub(super) struct Description {
     #[serde(default)]
     pub(super) env: BTreeMap<String, Spanned<Template>>,
     /// The environment variables whose values are not secrets, such as `["RUST_LOG"]`. This concerns `{env.NAME}`,
-    /// and the variables of a Compose file.
+    /// the variables of a Compose file, and those that programs inherit.
     #[serde(default)]
     pub(super) public_env: Vec<String>,
     /// Files that each node gets, with the template of each: `{ "node.yaml" = "node.yaml.template" }`. A path is

@@ -1,5 +1,7 @@
 //! The target that a file describes.
 
+mod inheritance;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -22,7 +24,7 @@ use crate::shipped::Shipped;
 use crate::template::RUN;
 use crate::{
     ClientProperties, Clients, Configuration, Control, CrashPolicy, DefaultFaults, FaultPolicy, ImageChoice,
-    IsolationLevel, Node, Promise, Properties, Provider, Routes, Situation, Target, by_role,
+    Inheritance, IsolationLevel, Node, Promise, Properties, Provider, Routes, Situation, Target, by_role,
 };
 
 impl Target for System {
@@ -126,6 +128,10 @@ impl Target for System {
 
     fn roles(&self, nodes: &[Node]) -> Roles {
         self.started().roles_of(nodes)
+    }
+
+    fn inheritance(&self) -> Inheritance {
+        self.inheritance_of_roles()
     }
 
     fn configuration(&self) -> &dyn Configuration {

@@ -1,16 +1,21 @@
 //! Makes the published copy of a run. It changes nothing in the original.
 //!
 //! Every file is searched for the run's secrets and [private values](crate::perform::private_values). Logs and records hide them, and the
-//! pages are rendered again from these. Data, histories and the user's files are withheld whole, because a changed one would mislead.
+//! pages are rendered again from these. Data, histories and the user's files are withheld whole, because a changed one would mislead, and
+//! then nothing is quoted from them. [`rules`] decides that for each file.
 //!
 //! GitHub refuses a whole artifact if one path has one of [`REFUSED`], and replaces links by what they point to. Such files get
 //! another name. The data of a crash finding has to stay as it is, so there they are packed into `files.tar`, which `start.sh`
 //! unpacks.
 
 mod hiding;
+mod operations;
+mod quotations;
+mod rules;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::io;
@@ -18,18 +23,20 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use campaign::{RunResult, Summary};
 use history::RunPaths;
 use internal::lists::distinct;
 use machine::disk::tree;
 use walkdir::{DirEntry, WalkDir};
 
+use self::rules::{Content, Fate, Rules};
 use crate::perform::private_values::PrivateValues;
+use crate::perform::private_values::environment::Passed;
 use crate::perform::survey::{self, Survey};
 use crate::store::redact::names::is_distinctive;
-use crate::store::system_files::{self, SystemFiles};
-use crate::store::withheld::{self, Reason, Withheld};
-use crate::store::{Record, private_keys};
-use crate::{files, own_files, perform, print};
+use crate::store::system_files;
+use crate::store::withheld::{self, Cause, Reason, Withheld};
+use crate::{files, own_files, print};
 
 /// From `path-and-artifact-name-validation.ts` of actions/toolkit.
 const REFUSED: [char; 9] = ['"', ':', '<', '>', '|', '*', '?', '\r', '\n'];
@@ -45,30 +52,36 @@ const NO_START: &str = "#!/bin/sh\n\
 const NO_REPORT: &str =
     "<!doctype html>\n<meta charset=\"utf-8\">\n<title>Withheld</title>\n<main>\n</main>\n";
 
-/// What becomes of a file that contains a value.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Content {
-    /// It is rendered again.
-    Rendered,
-    /// JSON of shakedown, whose texts are changed.
-    Record,
-    /// It is withheld.
-    Exact,
-    /// It is changed if it is text, and else withheld.
-    Other,
+/// Follows the list of withheld files if that names a variable.
+const ADVICE: &str = "If a variable has no secret, add its name to `public_env` in the description.";
+
+/// The parts of the texts of a result that a published copy hides. The machine that writes it may have neither the run nor its variables.
+pub(super) fn private_parts(paths: &RunPaths, result: &RunResult) -> Vec<String> {
+    let private = if result.outcome == checker::RunOutcome::Valid {
+        PrivateValues::named(Vec::from_iter(Survey::read(paths).ok().flatten().unwrap_or_default().values))
+    } else {
+        let rules = Rules::new(&paths.dir, &[]);
+        let quoted = rules.and_then(|rules| Ok(rules.quotations(&rules.fates()?)));
+        PrivateValues::of_run_with(paths, quoted.unwrap_or_default())
+    };
+    distinct(reports::published::texts(result).iter().flat_map(|text| private.parts_of(text)))
 }
 
-impl Content {
-    /// `path` is relative to the run, or to its finding.
-    fn of(path: &Path) -> Self {
-        match Vec::from_iter(path.iter().map(|part| part.to_str().unwrap_or_default()))[..] {
-            ["report.html" | "junit.xml" | "failure.md" | "metrics.json"] | ["plots", _] => Self::Rendered,
-            [START_SCRIPT] | [system_files::FOLDER, ..] => Self::Exact,
-            _ if withheld::is_history(path) => Self::Exact,
-            [_] if path.extension().is_some_and(|end| end == "json" || end == "jsonl") => Self::Record,
-            _ => Self::Other,
+/// A summary whose results also hide what only this process knows. Each run that has recorded its variables has done that itself.
+pub(super) fn with_private_parts(summary: &Summary, directories: &[PathBuf]) -> Summary {
+    let mut summary = summary.clone();
+    let compared = summary.comparison.iter_mut().flat_map(|comparison| &mut comparison.runs);
+
+    for result in summary.runs.iter_mut().chain(compared).flat_map(|row| &mut row.result) {
+        let places = directories.iter().filter_map(|path| Some(path.join(result.directory.as_ref()?)));
+        let run = places.map(RunPaths::new).find(|run| run.dir.is_dir());
+
+        if let Some(run) = run.filter(|run| matches!(Survey::passed_in(run), Passed::Any)) {
+            let parts = private_parts(&run, result);
+            result.private_values.extend(parts);
         }
     }
+    summary
 }
 
 /// Copies a run to a folder that does not exist. `values` are those that its result has found. A run that cannot be searched gets only
@@ -79,7 +92,7 @@ pub(super) fn copy_run(from: &Path, to: &Path, values: &[String]) -> anyhow::Res
         print::notice("warning:", &format!("{} is not published: {cause}", from.display()));
 
         // The cause can name a file, and so a secret.
-        let whole = Withheld { path: ".".to_owned(), reason: Reason::Unsearchable };
+        let whole = Cause::from(Reason::Unsearchable).of(".".to_owned());
         let sentence = "The run is withheld, because it cannot be searched for secrets. The log of the merge has the cause.";
 
         tree::remove(to)?;
@@ -95,16 +108,11 @@ pub(super) fn copy_run(from: &Path, to: &Path, values: &[String]) -> anyhow::Res
 struct Publication<'a> {
     from: &'a Path,
     to: &'a Path,
-    private: Rc<PrivateValues>,
-    /// What the run itself has found.
-    survey: Survey,
-    /// Whether a secret of the run is known neither here nor by the survey.
-    lacks_secrets: bool,
-    system: Option<SystemFiles>,
-    /// The names of the files of nodes that have the content of an untracked template.
-    rendered_from_untracked: Vec<String>,
-    /// Whether the source is a published copy too.
-    is_repeated: bool,
+    rules: Rules,
+    /// By the path of each file in the run.
+    fates: BTreeMap<PathBuf, Fate>,
+    /// The values of the rules, and the quotations from withheld files.
+    hidden: Rc<PrivateValues>,
     withheld: Vec<Withheld>,
     /// Whether the pages may show a value.
     needs_rendering: bool,
@@ -112,36 +120,15 @@ struct Publication<'a> {
 
 impl<'a> Publication<'a> {
     fn new(from: &'a Path, to: &'a Path, values: &[String]) -> anyhow::Result<Self> {
-        let paths = RunPaths::new(from);
-        let is_repeated = withheld::is_published(from);
-        let survey = Survey::read(&paths)?;
-        survey.iter().try_for_each(Survey::require_variables)?;
+        let rules = Rules::new(from, values)?;
+        let fates = rules.fates()?;
 
-        let secrets = perform::stored_secrets(&paths);
-        let lacks_secrets =
-            secrets.is_err() && !is_repeated && !survey.as_ref().is_some_and(Survey::is_complete);
-        let values = [values, &secrets.unwrap_or_default()].concat();
+        let quotations = rules.quotations(&fates);
+        let needs_rendering = !quotations.is_empty();
+        let hidden = rules.private_with(quotations);
 
-        let system = Record::read(&paths).ok().and_then(|record| record.files());
-        let own = system
-            .iter()
-            .filter(|_| !is_repeated)
-            .flat_map(|files| files.rendered_from_private(&files.kept(from)));
-        let of_other_build = survey.iter().flat_map(|survey| survey.other_build.rendered.clone());
-        let rendered_from_untracked = own.chain(of_other_build).collect();
-
-        Ok(Self {
-            from,
-            to,
-            private: Rc::new(PrivateValues::of_run_with(&paths, values)),
-            survey: survey.unwrap_or_default(),
-            lacks_secrets,
-            system,
-            rendered_from_untracked,
-            is_repeated,
-            withheld: withheld::read(from)?,
-            needs_rendering: false,
-        })
+        let withheld = withheld::read(from)?;
+        Ok(Self { from, to, rules, fates: BTreeMap::from_iter(fates), hidden, withheld, needs_rendering })
     }
 
     fn write(mut self) -> anyhow::Result<()> {
@@ -154,7 +141,7 @@ impl<'a> Publication<'a> {
             let folder = if entry.file_type().is_dir() { path } else { path.parent().unwrap_or(path) };
 
             if Content::of(path) == Content::Rendered && entry.file_type().is_file() {
-                self.needs_rendering |= !self.is_repeated && self.objection(&entry).is_some();
+                self.needs_rendering |= !self.rules.is_repeated && self.rules.has_values(&entry);
                 rendered.push(path.to_owned());
             } else if !is_data(folder) && path != Path::new(withheld::FILE) {
                 self.copy_entry(&entry, path)?;
@@ -166,7 +153,7 @@ impl<'a> Publication<'a> {
 
         let [original, copy] = [self.from, self.to].map(RunPaths::new);
         if self.needs_rendering {
-            hiding::render(&original, &copy, &self.private)?;
+            hiding::render(&original, &copy, &self.hidden)?;
         } else {
             for path in &rendered {
                 let target = self.to.join(accepted_path(path));
@@ -178,40 +165,8 @@ impl<'a> Publication<'a> {
         withheld::write(self.to, distinct(self.withheld))
     }
 
-    /// Why an entry cannot be published as it is.
-    fn objection(&self, entry: &DirEntry) -> Option<Reason> {
-        let path = entry.path().strip_prefix(self.from).unwrap_or(entry.path());
-        if self.survey.has_secret(path) {
-            return Some(Reason::Secret);
-        }
-        let is_rendered = self.rendered_from_untracked.iter().any(|name| name == files::name(path));
-        if is_rendered && in_finding(path).starts_with("nodes") {
-            return Some(Reason::Untracked);
-        }
-        if self.private.is_empty() && !self.survey.had_values {
-            return None;
-        }
-        match survey::search(entry, &mut |block| self.private.occurs_in(block)) {
-            Ok(is_found) => is_found.then_some(Reason::Secret),
-            Err(_) => Some(Reason::Unsearchable),
-        }
-    }
-
-    fn withhold(&mut self, path: &Path, reason: Reason) {
-        // The name may have a secret that only the run knew.
-        let outer = path.ancestors().filter(|outer| self.survey.has_secret_name(outer)).last();
-        let mut path =
-            outer.map_or(path.to_owned(), |outer| outer.with_file_name("…")).to_string_lossy().into_owned();
-
-        self.private.replace("", &mut path, &|_| internal::text::REMOVED.to_owned());
-        self.withheld.push(Withheld { path, reason });
-    }
-
-    /// Whether the name of an entry, or of a folder above it, has a value. shakedown has chosen the first name itself.
-    fn has_private_name(&self, path: &Path) -> bool {
-        let is_marked = |outer: &Path| self.survey.has_secret_name(outer);
-        let names = PathBuf::from_iter(in_finding(path).iter().skip(1));
-        path.ancestors().any(is_marked) || !self.private.parts_of(&names.to_string_lossy()).is_empty()
+    fn withhold(&mut self, path: &Path, cause: Cause) {
+        self.withheld.push(cause.of(self.rules.listed(path)));
     }
 
     fn copy_entry(&mut self, entry: &DirEntry, path: &Path) -> anyhow::Result<()> {
@@ -220,61 +175,59 @@ impl<'a> Publication<'a> {
         let target = self.to.join(if is_of_finding { path.to_owned() } else { accepted_path(path) });
         let kind = entry.file_type();
 
-        if self.has_private_name(path) {
+        if let Some(fate) = self.fates.remove(path) {
+            self.copy_file(path, fate, &target)?;
+        } else if let Some(cause) = self.rules.objection_to_name(path) {
             self.needs_rendering = true;
-            self.withhold(path, Reason::Secret);
+            self.withhold(path, cause);
         } else if kind.is_dir() {
             fs::create_dir_all(target)?;
-        } else if kind.is_file() {
-            if let Some(reason) = self.copy_file(entry, inner, &target)? {
-                self.withhold(path, reason);
-            }
         } else if kind.is_symlink() && is_of_finding && files::is_started_from(inner) {
             // `pack` moves it into the archive.
-            match self.objection(entry) {
+            match self.rules.objection(entry) {
                 None => symlink(entry.path().read_link()?, target)?,
-                Some(reason) => self.withhold(path, reason),
+                Some(cause) => self.withhold(path, cause),
             }
         }
         Ok(())
     }
 
-    /// Returns what the copy lacks. `inner` is the path in the run, or in the finding.
-    fn copy_file(&mut self, entry: &DirEntry, inner: &Path, target: &Path) -> anyhow::Result<Option<Reason>> {
-        let source = entry.path();
-        let content = Content::of(inner);
-        if content == Content::Record {
-            let changed = hiding::copy_record(source, target, &self.private)?;
-            self.needs_rendering |= !changed.is_empty();
+    fn copy_file(&mut self, path: &Path, fate: Fate, target: &Path) -> anyhow::Result<()> {
+        let source = self.from.join(path);
+        let inner = in_finding(path);
 
-            let has_lost_option =
-                inner == Path::new("run.json") && changed.iter().any(|name| hiding::is_option(name));
-            return Ok(has_lost_option.then_some(Reason::HiddenOption));
-        }
+        match (fate, Content::of(inner)) {
+            (Fate::Withheld(cause), _) => {
+                // No page quotes the files of a description.
+                self.needs_rendering |=
+                    cause.reason != Reason::Untracked || !inner.starts_with(system_files::FOLDER);
+                self.withhold(path, cause);
+            }
+            (_, Content::Record) => {
+                let changed = hiding::copy_record(&source, target, &self.hidden)?;
+                self.needs_rendering |= !changed.is_empty();
 
-        let is_public =
-            || self.is_repeated || self.system.as_ref().is_some_and(|files| files.is_public(inner));
-        if inner.starts_with(system_files::FOLDER) && !is_public() {
-            return Ok(Some(Reason::Untracked));
-        }
-        if private_keys::is_reachable(source) {
-            self.needs_rendering = true;
-            return Ok(Some(Reason::PrivateKey));
-        }
+                if inner == Path::new("run.json") && changed.iter().any(|name| hiding::is_option(name)) {
+                    self.withhold(path, self.rules.cause_of_hidden_option());
+                }
+            }
+            (Fate::Changed, content) => {
+                self.needs_rendering = true;
+                match content {
+                    Content::Operations => operations::copy(&source, target, &self.hidden)?,
+                    _ => hiding::copy_text(&source, target, &self.hidden)?,
+                }
+            }
 
-        let Some(reason) = self.objection(entry) else {
-            fs::copy(source, target)?;
-            return Ok(None);
-        };
-        self.needs_rendering = true;
-
-        // The run has removed its secrets from all text. So a marked file has one in a form that only this search finds.
-        let is_marked = source.strip_prefix(self.from).is_ok_and(|path| self.survey.has_secret(path));
-        if reason == Reason::Secret && content != Content::Exact && !is_marked && hiding::is_text(source)? {
-            hiding::copy_text(source, target, &self.private)?;
-            return Ok(None);
+            // A text such as `run.log` can have a quotation.
+            (Fate::Copied, Content::Other | Content::Rendered)
+                if inner.iter().count() == 1 && hiding::is_text(&source)? =>
+            {
+                hiding::copy_text(&source, target, &self.hidden)?;
+            }
+            (Fate::Copied, _) => _ = fs::copy(source, target)?,
         }
-        Ok(Some(reason))
+        Ok(())
     }
 
     /// Adds the data of a finding, all of it or none.
@@ -287,11 +240,11 @@ impl<'a> Publication<'a> {
             folders.filter(|folder| folder.symlink_metadata().is_ok_and(|found| found.is_dir())),
         );
 
-        let objection = folders.iter().find_map(|folder| self.objection_to_data(folder));
+        let objection = self.rules.objection_to_data(&folders);
         for folder in &folders {
             let path = folder.strip_prefix(self.from)?;
-            match objection {
-                Some(reason) => self.withhold(path, reason),
+            match objection.clone() {
+                Some(cause) => self.withhold(path, cause),
                 None => tree::copy(folder, &self.to.join(path))?,
             }
         }
@@ -310,28 +263,6 @@ impl<'a> Publication<'a> {
         Ok(pack(&copy)?)
     }
 
-    fn objection_to_data(&self, folder: &Path) -> Option<Reason> {
-        if self.lacks_secrets {
-            return Some(Reason::Unsearchable);
-        }
-
-        let is_state = folder.ends_with(files::STATE_FOLDER);
-        WalkDir::new(folder).min_depth(1).sort_by_file_name().into_iter().find_map(|entry| {
-            let Ok(entry) = entry else { return Some(Reason::Unsearchable) };
-            let is_file = entry.file_type().is_file();
-            if is_file && private_keys::is_reachable(entry.path()) {
-                return Some(Reason::PrivateKey);
-            }
-
-            // The search knows a binary key of `{state}` only as it is printed.
-            if is_file && is_state && perform::private_values::has_values(entry.path()) {
-                return Some(Reason::Secret);
-            }
-            let path = entry.path().strip_prefix(self.from).ok()?;
-            self.survey.has_secret_name(path).then_some(Reason::Secret).or_else(|| self.objection(&entry))
-        })
-    }
-
     /// Searches the pages themselves, and adds the notice. An ordinary word there may be markup, so only the rendering can hide one.
     fn finish_pages(&self, copy: &RunPaths) -> anyhow::Result<()> {
         for entry in WalkDir::new(self.to).max_depth(2) {
@@ -342,10 +273,13 @@ impl<'a> Publication<'a> {
                 continue;
             }
 
-            let text = self.private.without(&fs::read(entry.path())?, is_distinctive);
+            let text = self.hidden.without(&fs::read(entry.path())?, is_distinctive);
             let mut text = String::from_utf8_lossy(&text).into_owned();
             if entry.path() == copy.report() {
-                let sentences = distinct(self.withheld.iter().map(|one| format!("{one}.")));
+                let mut sentences = distinct(self.withheld.iter().map(|one| format!("{one}.")));
+                sentences.extend(
+                    self.withheld.iter().any(|one| !one.variables.is_empty()).then(|| ADVICE.to_owned()),
+                );
                 text = reports::published::with_notice(&text, &sentences);
             }
             files::write(entry.path(), &text)?;

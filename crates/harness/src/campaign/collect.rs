@@ -20,8 +20,7 @@ use judge::run::stored::read_verdict;
 use judge::run_health;
 use serde_json::Value;
 
-use super::{detection, directory, explore};
-use crate::perform::private_values::PrivateValues;
+use super::{artifact, detection, directory, explore};
 use crate::store::{PARTIAL, Record, read_json};
 use crate::{exit, files};
 
@@ -182,17 +181,7 @@ fn of_run(paths: &RunPaths, expect: &str, elapsed: Option<Duration>) -> Option<R
         private_values: Vec::new(),
         schema: SCHEMA,
     };
-    Some(RunResult { private_values: private_values(paths, &result), ..result })
-}
-
-/// The parts of the texts of a result that the job summary hides. The machine that writes it has no `{state}`.
-fn private_values(paths: &RunPaths, result: &RunResult) -> Vec<String> {
-    if result.outcome == RunOutcome::Valid {
-        return Vec::new();
-    }
-
-    let private = PrivateValues::of_run(paths);
-    distinct(reports::published::texts(result).iter().flat_map(|text| private.parts_of(text)))
+    Some(RunResult { private_values: artifact::private_parts(paths, &result), ..result })
 }
 
 fn incidents<'a>(paths: &RunPaths, stored: &'a StoredVerdict, entries: &'a [RunEntry]) -> RunIncidents<'a> {

@@ -180,6 +180,9 @@ pub fn write(summary: &Summary, directories: &[PathBuf], out: &Path) -> anyhow::
         return Err(usage(format!("{} was not searched for secrets; {advice}", run.display())));
     }
 
+    let with_parts = is_published.then(|| artifact::with_private_parts(summary, directories));
+    let summary = with_parts.as_ref().unwrap_or(summary);
+
     let needs_plan = has_other_plan || !out.join(PLAN).exists() || is_published && is_only_report(out);
     if let Some(first) = directories.first().filter(|_| needs_plan) {
         copy_records(summary, first, out, is_published, directories.len() == 1)?;

@@ -29,6 +29,7 @@ use super::stand_ins::Originals;
 use super::{baseline, collect, killed, timing};
 use crate::cluster::lock::ClusterAddresses;
 use crate::perform::private_values::PrivateValues;
+use crate::perform::private_values::environment::{Environment, Passed};
 use crate::progress::Progress;
 use crate::recorder::machine::FreeSpace;
 use crate::store::SweepOptions;
@@ -272,7 +273,14 @@ impl Work<'_> {
 
         // The merge may lack the environment and the hidden options, and a run that passed or left no directory can quote them too.
         let private = PrivateValues::of_records(header, [run], []);
-        let quoted = reports::published::texts(&result).into_iter().flat_map(|text| private.parts_of(&text));
+
+        // Without a directory, nothing shows which variables its programs have got.
+        let passed = if result.directory.is_some() { Passed::NONE } else { Passed::Any };
+        let of_variables = PrivateValues::of_variables(Environment::of_process().private_values(&passed));
+
+        let texts = reports::published::texts(&result);
+        let quoted =
+            texts.iter().flat_map(|text| [private.parts_of(text), of_variables.parts_of(text)].concat());
         result.private_values = internal::lists::distinct(quoted.chain(result.private_values.clone()));
 
         // A known entry can have the digest of such a value.

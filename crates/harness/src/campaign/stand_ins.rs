@@ -21,6 +21,7 @@ use targets::passwords;
 use super::plan::CampaignPlan;
 use crate::digest;
 use crate::exit::usage;
+use crate::perform::private_values::environment::{Environment, Passed};
 use crate::perform::private_values::{self, PrivateValues};
 
 const BEGINNING: &str = "[removed-";
@@ -191,7 +192,7 @@ impl Originals {
     /// What the environment, the file of the campaign and the descriptions of its runs have.
     fn of_machine<'a>(runs: impl IntoIterator<Item = &'a PlannedRun>) -> Self {
         let mut values = Vec::from_iter(std::env::vars_os().flat_map(|(_, value)| value.into_string()));
-        values.extend(private_values::inherited().flat_map(|(_, values)| values));
+        values.extend(Environment::of_process().private_values(&Passed::Any));
 
         let targets = runs.into_iter().flat_map(|run| run.arguments.first()).map(String::as_str);
         for file in BTreeSet::from_iter(targets.chain([CONFIGURATION])) {

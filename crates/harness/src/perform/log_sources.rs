@@ -54,7 +54,7 @@ pub fn sources(paths: &RunPaths) -> anyhow::Result<Sources> {
 
     let passed = node_env(paths).or_else(|error| if is_redacted { Ok(Vec::new()) } else { Err(error) })?;
     let mut secrets = target.as_ref().map(|target| target.configuration().secrets()).unwrap_or_default();
-    secrets.extend(passed.iter().flat_map(NodeVariable::secrets));
+    secrets.extend(NodeVariable::private(&passed, target.as_deref()));
 
     let names = nodes(paths);
     let roles = Record::read(paths).map(|record| record.origin.roles).unwrap_or_default();
@@ -81,7 +81,7 @@ pub(crate) fn secrets(paths: &RunPaths) -> anyhow::Result<Vec<String>> {
     let passed = node_env(paths)?;
 
     let of_target = target.iter().flat_map(|target| target.configuration().secrets());
-    Ok(of_target.chain(passed.iter().flat_map(NodeVariable::secrets)).map(str::to_owned).collect())
+    Ok(of_target.chain(NodeVariable::private(&passed, target.as_deref())).map(str::to_owned).collect())
 }
 
 /// The nodes that have a directory.

@@ -1,9 +1,12 @@
-//! What published texts and files hide: typed and inherited values that look like secrets, and the files of `{state}`.
+//! What published texts and files hide: values of the [environment], typed values that look like secrets, and the files of `{state}`.
 //!
 //! The files of a run itself keep such values, because `rerun` needs them, and because the guess can be wrong.
 
 pub(crate) mod content;
+pub(crate) mod environment;
 mod fields;
+pub(crate) mod own_words;
+mod services;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,10 +23,12 @@ use internal::text::{LEAST_SECRET_CHARS, REMOVED};
 use machine::disk::tree;
 use targets::passwords;
 
+use self::environment::{Environment, Passed};
+use self::own_words::OwnWords;
 use super::survey::Survey;
 use crate::files;
 use crate::store::Record;
-use crate::store::redact::{Patterns, in_base64, names};
+use crate::store::redact::{Patterns, in_base64, merged, names};
 
 /// So many values of `{state}` are also found if they are encoded, escaped or cut. A list of ids there can have thousands more.
 const MOST_PATTERNS: usize = 100;
@@ -42,12 +47,16 @@ const NAMED_BY_USER: [&str; 3] = ["env", "headers", "values"];
 
 /// A shorter value occurs by chance inside words and in encoded data.
 const LEAST_EMBEDDED_CHARS: usize = 6;
+/// What comes before the end of a value that is cut, the longer first.
+const CUT_MARKS: [&str; 3] = ["…\\n", "…\n", "…"];
 /// The size of the table that rules out most places of a text.
 const BEGINNING_BITS: u32 = 18;
 
 pub(crate) struct PrivateValues {
     /// In ascending order, each once.
     values: Vec<String>,
+    /// The beginnings of values with which the kind of an assertion can end, in ascending order.
+    in_cut_kinds: Vec<String>,
     /// Whether a value can begin with some bytes, by their [`slot`].
     beginnings: Vec<bool>,
     /// The values that are also found by their ends.
@@ -63,15 +72,12 @@ impl PrivateValues {
 
     /// The values of a run, and further ones.
     pub(crate) fn of_run_with(paths: &RunPaths, mut values: Vec<String>) -> Self {
-        values.extend(inherited().flat_map(|(_, values)| values));
+        let mut of_variables = Environment::of_run(paths).private_values(&Survey::passed_in(paths));
         let survey = Survey::read(paths).ok().flatten().unwrap_or_default();
         values.extend(survey.values.into_iter().chain(survey.other_build.values));
 
-        let Ok(record) = Record::read(paths) else { return Self::named(values) };
-        values.extend(in_options(&record));
-        if let Some(files) = record.files() {
-            values.extend(in_system(&files.again(&paths.dir), &files.kept(&paths.dir)));
-        }
+        let Ok(record) = Record::read(paths) else { return Self::new(values, Vec::new(), of_variables) };
+        values.extend(typed(paths, &record));
 
         // Each job and each finding of a crash test has a `{state}` of its own.
         let parts = ["findings", "jobs"].into_iter().flat_map(|name| files::folders(&paths.dir.join(name)));
@@ -83,10 +89,11 @@ impl PrivateValues {
         of_state.retain(|value| *value != seed && !record.info.repro.contains(value));
 
         // Hiding the name of the system would tell that it is the password.
-        for list in [&mut values, &mut of_state] {
-            list.retain(|value| !record.info.target.contains(value));
+        let own_words = OwnWords::of_run(paths);
+        for list in [&mut values, &mut of_state, &mut of_variables] {
+            list.retain(|value| !record.info.target.contains(value) && !own_words.has_long(value));
         }
-        Self::new(values, of_state)
+        Self::new(values, of_state, of_variables)
     }
 
     /// It needs no run directory, because the machine that merges a campaign may have none.
@@ -110,7 +117,10 @@ impl PrivateValues {
         let arguments = distinct(arguments.filter(|word| !word.starts_with("--seed=")));
 
         let typed = arguments.into_iter().flat_map(|word| passwords::in_typed(std::slice::from_ref(word)));
-        let mut values = Vec::from_iter(typed.chain(inherited().flat_map(|(_, values)| values)));
+        let mut values = Vec::from_iter(typed);
+
+        // Each result has the values that the programs of its run have got.
+        let mut of_variables = Environment::of_process().private_values(&Passed::NONE);
 
         // The arguments of the nodes are one command.
         let of_nodes = |run: &&PlannedRun| {
@@ -127,22 +137,25 @@ impl PrivateValues {
             distinct(of_runs.chain(plan.past.parts().flat_map(|bug| &bug.private_values)).cloned());
 
         let targets = distinct(planned.iter().map(|run| &run.cell.target));
-        for list in [&mut values, &mut stored] {
+        for list in [&mut values, &mut stored, &mut of_variables] {
             list.retain(|value| targets.iter().all(|target| !target.contains(value)));
         }
-        Self::new(values, stored)
+        Self::new(values, stored, of_variables)
     }
 
-    pub(crate) fn of_environment() -> Self {
-        Self::named(inherited().flat_map(|(_, values)| values).collect())
+    pub(crate) fn of_variables(values: Vec<String>) -> Self {
+        Self::new(Vec::new(), Vec::new(), values)
     }
 
     pub(crate) fn named(values: Vec<String>) -> Self {
-        Self::new(values, Vec::new())
+        Self::new(values, Vec::new(), Vec::new())
     }
 
-    /// There can be any number of `listed` values.
-    fn new(named: Vec<String>, mut listed: Vec<String>) -> Self {
+    /// There can be any number of `listed` values. A key among those `of_variables` is also found by its pieces, because programs cut it.
+    fn new(mut named: Vec<String>, mut listed: Vec<String>, of_variables: Vec<String>) -> Self {
+        let pieces = Vec::from_iter(of_variables.iter().flat_map(|value| pieces(value)));
+        named.extend(of_variables);
+
         // A published copy has that mark in the place of its passwords.
         let mark = REMOVED.trim_end_matches(']');
         let is_value = |value: &String| value.len() >= LEAST_SECRET_CHARS && !value.contains(mark);
@@ -151,17 +164,23 @@ impl PrivateValues {
         let first =
             distinct(named.into_iter().filter(is_value).chain(listed.iter().take(MOST_PATTERNS).cloned()));
         let forms = Vec::from_iter(first.iter().flat_map(|value| names::forms(value)));
-        let patterns = first.iter().chain(&forms).filter(|value| !is_word(value.as_bytes()));
-        let patterns = Patterns::of(&Vec::from_iter(patterns.map(String::as_str)));
+        let patterns =
+            Patterns::of(&Vec::from_iter(first.iter().chain(&forms).flat_map(|value| patterns(value))));
+        let in_cut_kinds =
+            distinct(first.iter().flat_map(|value| names::in_kinds(value)).flat_map(|form| cut_off(&form)));
 
         let mut values = BTreeSet::from_iter(listed.iter().filter_map(|value| in_json(value)));
         values.extend(first.iter().flat_map(|value| encoded(value)));
-        values.extend(first.iter().flat_map(|value| names::in_kinds(value)).flat_map(|form| cut_off(&form)));
-        values.extend([listed, forms, first.clone()].concat());
+        values.extend(first.iter().filter(|value| value.contains('\n')).filter_map(|value| in_json(value)));
+        values.extend([listed, forms, pieces, first.clone()].concat());
 
         let mut beginnings = vec![false; 1 << BEGINNING_BITS];
-        values.iter().filter_map(|value| slot(value.as_bytes())).for_each(|slot| beginnings[slot] = true);
-        Self { values: Vec::from_iter(values), beginnings, first, patterns }
+        values
+            .iter()
+            .chain(&in_cut_kinds)
+            .filter_map(|value| slot(value.as_bytes()))
+            .for_each(|slot| beginnings[slot] = true);
+        Self { values: Vec::from_iter(values), in_cut_kinds, beginnings, first, patterns }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -199,13 +218,13 @@ impl PrivateValues {
 
     /// The parts of a text that [`Self::hide`] replaces. Unlike the values, they tell nothing that the text does not.
     pub(crate) fn parts_of(&self, text: &str) -> Vec<String> {
-        self.places(text.as_bytes()).into_iter().map(|place| text[place].to_owned()).collect()
+        self.places(text.as_bytes()).into_iter().map(|place| part(text.as_bytes(), place)).collect()
     }
 
     /// The same for data, in which letters can surround a value.
     pub(crate) fn parts_in(&self, data: &[u8]) -> Vec<String> {
         let places = self.search(data, LEAST_EMBEDDED_CHARS).into_iter();
-        places.map(|place| String::from_utf8_lossy(&data[place]).into_owned()).collect()
+        places.map(|place| part(data, place)).collect()
     }
 
     pub(crate) fn occurs_in(&self, data: &[u8]) -> bool {
@@ -227,42 +246,76 @@ impl PrivateValues {
             place.len() >= embedded_chars || !is_word(&text[place.clone()]) || stands_alone(text, place)
         };
         for at in (0..text.len()).filter(|at| slot(&text[*at..]).is_some_and(|slot| self.beginnings[slot])) {
-            all.extend(self.lengths_at(&text[at..]).into_iter().map(|length| at..at + length).filter(counts));
+            let places = |values| lengths_at(values, &text[at..]).into_iter().map(|length| at..at + length);
+            all.extend(places(&self.values).filter(counts));
+            all.extend(places(&self.in_cut_kinds).filter(|place| ends_cut_kind(text, place)));
         }
+        all.retain(|place| !is_in_number(text, place));
 
-        // A long value in a table is cut in the middle.
+        // A long value in a table is cut in the middle, and a long output at its beginning.
         for at in memchr::memmem::find_iter(text, "…") {
-            let start = at + "…".len();
+            let mark = CUT_MARKS.iter().find(|mark| text[at..].starts_with(mark.as_bytes()));
+            let start = at + mark.map_or(0, |mark| mark.len());
             let lengths = self.first.iter().filter_map(|value| end_at(value, &text[start..]));
             all.extend(lengths.max().map(|length| start..start + length));
         }
 
-        all.order_by_key(|place| place.start);
-        all.dedup_by(|next, kept| {
-            let overlaps = next.start < kept.end;
-            if overlaps {
-                kept.end = kept.end.max(next.end);
-            }
-            overlaps
-        });
-        all
+        merged(all)
     }
+}
 
-    /// The lengths of the values with which a text begins. The search is binary, because `{state}` can have 100,000 lines and more.
-    fn lengths_at(&self, text: &[u8]) -> Vec<usize> {
-        let mut lengths = Vec::new();
-        let mut candidates = &self.values[..];
+/// The lengths of the values with which a text begins. The search is binary, because `{state}` can have 100,000 lines and more.
+fn lengths_at(values: &[String], text: &[u8]) -> Vec<usize> {
+    let mut lengths = Vec::new();
+    let mut candidates = values;
 
-        for (at, byte) in text.iter().enumerate() {
-            let start = candidates.partition_point(|value| value.as_bytes().get(at) < Some(byte));
-            let end = candidates.partition_point(|value| value.as_bytes().get(at) <= Some(byte));
-            candidates = &candidates[start..end];
+    for (at, byte) in text.iter().enumerate() {
+        let start = candidates.partition_point(|value| value.as_bytes().get(at) < Some(byte));
+        let end = candidates.partition_point(|value| value.as_bytes().get(at) <= Some(byte));
+        candidates = &candidates[start..end];
 
-            let Some(shortest) = candidates.first() else { break };
-            lengths.extend((shortest.len() == at + 1).then_some(at + 1));
-        }
-        lengths
+        let Some(shortest) = candidates.first() else { break };
+        lengths.extend((shortest.len() == at + 1).then_some(at + 1));
     }
+    lengths
+}
+
+/// What is found with any escapes. A short word is not, and neither is a short line of a longer text: both occur by chance.
+fn patterns(value: &str) -> impl Iterator<Item = &str> {
+    let has_lines = value.trim_end().contains('\n');
+    value.lines().filter(move |line| {
+        names::is_distinctive(line.trim().as_bytes()) || !has_lines && !is_word(line.as_bytes())
+    })
+}
+
+/// Each run of the length from which no value occurs by chance, if the value is a key.
+fn pieces(value: &str) -> Vec<String> {
+    let starts = if passwords::is_random(value) { 0..value.len() + 1 - names::LONG_CHARS } else { 0..0 };
+    starts.map(|start| value[start..start + names::LONG_CHARS].to_owned()).collect()
+}
+
+/// The text of a place. The short rest of a value that is cut, such as `https://`, is that value only beside its mark.
+fn part(text: &[u8], mut place: Range<usize>) -> String {
+    if place.len() < names::LONG_CHARS {
+        let before = CUT_MARKS.iter().find(|mark| text[..place.start].ends_with(mark.as_bytes()));
+        place.start -= before.map_or(0, |mark| mark.len());
+        place.end += if text[place.end..].starts_with("…".as_bytes()) { "…".len() } else { 0 };
+    }
+    String::from_utf8_lossy(&text[place]).into_owned()
+}
+
+/// Whether a short number is only a part of a longer one, such as a time.
+fn is_in_number(text: &[u8], place: &Range<usize>) -> bool {
+    let neighbours = [text[..place.start].last(), text.get(place.end)];
+    place.len() < names::LONG_CHARS
+        && text[place.clone()].iter().all(u8::is_ascii_digit)
+        && neighbours.into_iter().flatten().any(u8::is_ascii_digit)
+}
+
+/// Whether a place is in a word that is as long as a kind can be.
+fn ends_cut_kind(text: &[u8], place: &Range<usize>) -> bool {
+    let is_of_kind = |byte: &&u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'#' | b'-');
+    text[..place.end].iter().rev().take(KIND_CHARS).take_while(is_of_kind).count() + 1 >= KIND_CHARS
 }
 
 /// The beginnings of a text in ASCII that can end the kind of an assertion, which is cut without a mark.
@@ -317,13 +370,14 @@ fn end_at(value: &str, text: &[u8]) -> Option<usize> {
     ends.find(|end| end.len() >= LEAST_SECRET_CHARS && text.starts_with(end.as_bytes())).map(str::len)
 }
 
-/// The variables of this process that have values to hide, each with these.
-pub(crate) fn inherited() -> impl Iterator<Item = (String, Vec<String>)> {
-    std::env::vars_os().filter_map(|(name, value)| {
-        let name = name.to_string_lossy().into_owned();
-        let values = in_inherited(&name, &value.to_string_lossy());
-        (!values.is_empty()).then_some((name, values))
-    })
+/// The values to hide of the options of a run, and of its description.
+pub(crate) fn typed(paths: &RunPaths, record: &Record) -> Vec<String> {
+    let mut values = in_options(record);
+    if let Some(files) = record.files() {
+        values.extend(in_system(&files.again(&paths.dir), &files.kept(&paths.dir)));
+    }
+    values.retain(|value| !record.info.target.contains(value));
+    values
 }
 
 /// The values to hide of a description, and of the files that it names.
@@ -340,7 +394,7 @@ fn in_variables(file: &Path) -> Vec<String> {
     let of_line = |line: &str| {
         let (name, value) = line.trim_start_matches("export ").split_once('=')?;
         let is_name = name.chars().all(|c| c.is_ascii_alphanumeric() || "_.".contains(c));
-        is_name.then(|| in_inherited(name, value.trim_matches(['"', '\''])))
+        is_name.then(|| environment::marked(name, value.trim_matches(['"', '\''])))
     };
     lines.map(of_line).collect::<Option<Vec<_>>>().unwrap_or_default().concat()
 }
@@ -357,13 +411,6 @@ fn in_options(record: &Record) -> Vec<String> {
     values.extend(passwords::in_typed(&info.node_args));
     values.extend(words.flat_map(|word| passwords::in_typed(&[word])));
     distinct(values)
-}
-
-/// Nodes and commands inherit the environment, and may print it. `PWD` and `GIT_AUTHOR_NAME` only look like secret names.
-fn in_inherited(name: &str, value: &str) -> Vec<String> {
-    let is_path = value.starts_with('/') && Path::new(value).exists();
-    let name = name.replace("AUTHOR_", "");
-    if is_path { Vec::new() } else { passwords::in_typed(&[format!("--value={name}={value}")]) }
 }
 
 pub(crate) fn in_description(file: &Path) -> Vec<String> {
@@ -453,145 +500,4 @@ fn in_file(bytes: &[u8]) -> Vec<String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-
-    use super::*;
-
-    fn hidden(values: Vec<String>, text: &str) -> String {
-        let mut text = text.to_owned();
-        PrivateValues::named(values).hide(&mut text);
-        text
-    }
-
-    #[test]
-    fn ordinary_word_is_hidden_only_where_it_stands_alone() {
-        let text = "--test 'PASSWORD=test mysql -ptest' failed the latest tests";
-        let expected = "--test 'PASSWORD=[removed] mysql -p[removed]' failed the latest tests";
-        assert_eq!(hidden(vec!["test".into()], text), expected);
-    }
-
-    #[test]
-    fn keys_of_a_file_are_hidden_and_the_numbers_of_a_list_are_not() {
-        let files: [&[u8]; 4] =
-            [br#"{"keys":["f00dfeed1234"]}"#, b"open sesame\n", b"12345678\n23456789\n", b"\xff\xee\xdd\xcc"];
-        let values = files.into_iter().flat_map(in_file).collect();
-        assert_eq!(
-            hidden(values, "f00dfeed1234, open sesame, ffeeddcc; lost 12345678"),
-            "[removed], [removed], [removed]; lost 12345678"
-        );
-    }
-
-    #[test]
-    fn typed_secrets_are_hidden_if_the_repeat_command_lacks_them() {
-        let mut record = Record::default();
-        record.info.repro = "shakedown rerun runs/1".into();
-        record.info.node_args = vec!["--password".into(), "Argument1".into()];
-        record.options.node_env = vec!["DB_PASSWORD=Open Sesame".into(), "MODE=quick".into()];
-        record.options.chosen_values = vec!["password=Chosen22".into()];
-        record.options.test = Some("API_TOKEN=Token333 ./test".into());
-
-        assert_eq!(
-            hidden(in_options(&record), "Argument1, Open Sesame, Chosen22, Token333, quick"),
-            "[removed], [removed], [removed], [removed], quick"
-        );
-    }
-
-    #[test]
-    fn secrets_of_a_description_are_found_however_it_is_laid_out() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("kv.toml");
-        fs::write(folder.path().join("kv.conf"), "password = \"Template6\"").unwrap();
-
-        let description = r#"
-            files = { "node.conf" = "kv.conf" }
-            command = ["kv","--password","Argument1",
-                "--api-key",
-                "Argument2", "--mode", "quick"]
-            tls.key = "client.pem"
-            [role.db.env]
-            SIGNING_KEY = "Signing 3"
-            BASIC_AUTH = 'Basic444'
-            LEVEL = "debug"
-            [client.http]
-            headers = { X-Auth = "Header55" }"#;
-        fs::write(&file, description).unwrap();
-
-        assert_eq!(
-            hidden(
-                in_description(&file),
-                "Argument1 Argument2 Signing 3 Basic444 Header55 Template6 quick client.pem debug"
-            ),
-            "[removed] [removed] [removed] [removed] [removed] [removed] quick client.pem debug"
-        );
-    }
-
-    #[test]
-    fn inherited_variable_is_hidden_if_it_has_a_password_or_a_secret_name() {
-        let shown = |name, value| hidden(in_inherited(name, value), value);
-
-        assert_eq!(shown("CACHE_URL", "redis://app:Sesame@cache/0"), "redis://app:[removed]@cache/0");
-        for (name, value) in
-            [("DB_PASS", "Tr0ub,&3"), ("AUTH_HEADER", "Bearer abc"), ("SIGN_SECRET", "/Xk9fQ")]
-        {
-            assert_eq!(shown(name, value), "[removed]", "{name}");
-        }
-
-        let folder = tempfile::Builder::new().prefix("Folder").tempdir().unwrap();
-        for (name, value) in
-            [("PWD", folder.path().to_str().unwrap()), ("COMMIT", "abc123"), ("GIT_AUTHOR_NAME", "Anna")]
-        {
-            assert_eq!(shown(name, value), value);
-        }
-    }
-
-    #[test]
-    fn data_has_a_value_also_between_letters_and_encoded() {
-        let private = PrivateValues::named(vec!["sesame".into()]);
-        for data in [&b"\xffadminsesamerole"[..], b"736573616d65", b"YTpzZXNhbWU="] {
-            assert!(private.occurs_in(data), "{data:?}");
-        }
-        assert!(!private.occurs_in(b"sesam e"));
-    }
-
-    #[test]
-    fn only_a_file_of_variables_has_values_by_their_names() {
-        let folder = tempfile::tempdir().unwrap();
-        let values = |text: &str| {
-            fs::write(folder.path().join("file"), text).unwrap();
-            in_variables(&folder.path().join("file"))
-        };
-        assert_eq!(values("# Keys\nexport API_KEY='Sesame'\nMODE=quick\n"), ["Sesame"]);
-        assert!(values("KEY=order\ncurl $KEY\n").is_empty());
-    }
-
-    #[test]
-    fn every_line_of_a_long_list_is_hidden() {
-        let private =
-            PrivateValues::new(Vec::new(), (0..200_000).map(|number| format!("order {number}.")).collect());
-        for number in (0..200_000).step_by(997) {
-            assert_eq!(
-                private.parts_of(&format!("lost order {number}. again")),
-                [format!("order {number}.")]
-            );
-        }
-    }
-
-    proptest! {
-        #[test]
-        fn search_finds_each_value_at_the_beginning(values in prop::collection::vec("[Aé]{4,7}", 0..9), text in "[Aé]{0,9}") {
-            let private = PrivateValues::named(values);
-            let found = private.values.iter().filter(|value| text.starts_with(*value));
-            prop_assert_eq!(private.lengths_at(text.as_bytes()), Vec::from_iter(found.map(String::len)));
-        }
-
-        #[test]
-        fn cut_value_is_hidden_here_and_by_its_stored_parts(value in "[A-Z]{12,30}", kept in 4..6_usize) {
-            let text = format!("é {}…{} é {value}.", &value[..kept], &value[value.len() - kept..]);
-            let parts = PrivateValues::named(vec![value.clone()]).parts_of(&text);
-
-            prop_assert_eq!(hidden(vec![value], &text), "é [removed]…[removed] é [removed].");
-            prop_assert_eq!(hidden(parts, &text), "é [removed]…[removed] é [removed].");
-        }
-    }
-}
+mod tests;

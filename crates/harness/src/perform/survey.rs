@@ -2,7 +2,9 @@
 //!
 //! It also has what the description of a baseline shows, whose checkout may be gone by then. The file is never published.
 
-use std::collections::BTreeSet;
+mod recipients;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use anyhow::ensure;
@@ -10,10 +12,15 @@ use history::RunPaths;
 use serde::{Deserialize, Serialize};
 use walkdir::{DirEntry, WalkDir};
 
+pub(crate) use self::recipients::Owners;
+use self::recipients::Recipients;
+use super::private_values::environment::{self, Environment, Passed};
+use super::private_values::own_words::OwnWords;
 use super::private_values::{self, PrivateValues, content};
 use crate::plan::upgrade::TwoBuilds;
 use crate::plan::{Plan, build_digest};
-use crate::store::{read_json, withheld, write_json};
+use crate::store::withheld::{self, Cause, Reason};
+use crate::store::{read_json, write_json};
 use crate::{digest, files};
 
 pub(crate) const FILE: &str = "private.json";
@@ -25,8 +32,13 @@ const UNPUBLISHED: [&str; 6] = [files::STATE_FOLDER, "jobs", "finding", "asserti
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Survey {
     schema: u32,
-    /// The variables whose values look like secrets; `None` when the run has been searched.
+    /// The variables that have private values; `None` when the run has been searched.
     unsearched: Option<Vec<String>>,
+    #[serde(default)]
+    pub(crate) passed: Passed,
+    /// `None` if the nodes got no secret from the environment or from a Compose file. Otherwise the variables that have these.
+    #[serde(default)]
+    pub(crate) secrets_of_nodes: Option<BTreeSet<String>>,
     /// Whether there was anything to search for.
     pub(crate) had_values: bool,
     /// These values, as the files have them.
@@ -35,6 +47,9 @@ pub(crate) struct Survey {
     files: BTreeSet<String>,
     /// The same for the entries that have one in their name.
     names: BTreeSet<String>,
+    /// The variables that have the secrets, by the entries of `values`, `files` and `names`.
+    #[serde(default)]
+    owners: BTreeMap<String, BTreeSet<String>>,
     #[serde(default)]
     pub(crate) other_build: OtherBuild,
 }
@@ -62,12 +77,24 @@ impl OtherBuild {
 impl Survey {
     /// Notes the variables first, because a run can be killed at any time.
     pub(super) fn begin(paths: &RunPaths, plan: &Plan, builds: Option<&TwoBuilds>) -> anyhow::Result<()> {
-        let unsearched = Some(private_values::inherited().map(|(name, _)| name).collect());
+        let environment = Environment::of_run(paths);
+        let Recipients { passed, secrets_of_nodes } = Recipients::of(paths, plan, builds, &environment);
+
+        let unsearched =
+            Some(environment.private(&passed).into_iter().map(|(one, _)| one.name.clone()).collect());
         let other_build = builds.map(|builds| OtherBuild::of(plan, builds)).transpose()?.unwrap_or_default();
         write_json(
             &paths.dir.join(FILE),
-            &Self { schema: SCHEMA, unsearched, other_build, ..Self::default() },
+            &Self { schema: SCHEMA, unsearched, passed, secrets_of_nodes, other_build, ..Self::default() },
         )
+    }
+
+    /// The variables that a run may have values of. A published copy has none.
+    pub(crate) fn passed_in(paths: &RunPaths) -> Passed {
+        if withheld::is_published(&paths.dir) {
+            return Passed::NONE;
+        }
+        Self::read(paths).ok().flatten().unwrap_or_default().passed
     }
 
     /// `None` if the run belongs to no campaign, or is a published copy.
@@ -76,68 +103,125 @@ impl Survey {
         file.exists().then(|| read_json(&file)).transpose()
     }
 
-    pub(crate) fn is_complete(&self) -> bool {
-        self.unsearched.is_none()
+    /// Why a file keeps a secret of the run, if it does. `path` is relative to the run directory.
+    pub(crate) fn secret_in(&self, path: &Path) -> Option<Cause> {
+        self.cause(&self.files, path)
     }
 
-    /// `path` is relative to the run directory.
-    pub(crate) fn has_secret(&self, path: &Path) -> bool {
-        self.files.contains(&key(path))
+    pub(crate) fn secret_in_name(&self, path: &Path) -> Option<Cause> {
+        self.cause(&self.names, path)
     }
 
-    pub(crate) fn has_secret_name(&self, path: &Path) -> bool {
-        self.names.contains(&key(path))
+    fn cause(&self, marked: &BTreeSet<String>, path: &Path) -> Option<Cause> {
+        let key = marked.get(&key(path))?;
+        Some(Cause { reason: Reason::Secret, variables: self.owners.get(key).cloned().unwrap_or_default() })
+    }
+
+    /// The variable that has one of the values.
+    pub(crate) fn owner(&self, value: &str) -> Option<&str> {
+        let within = || self.owners.iter().find_map(|(known, names)| value.contains(known).then_some(names));
+        self.owners.get(value).or_else(within)?.first().map(String::as_str)
     }
 
     /// Fails if this process cannot know a value that the run may contain.
     pub(crate) fn require_variables(&self) -> anyhow::Result<()> {
-        let unset = self.unsearched.iter().flatten().filter(|name| std::env::var_os(name).is_none());
-        let unset = Vec::from_iter(unset.map(String::as_str)).join(", ");
-        ensure!(unset.is_empty(), "it may contain the values of variables that are not set here: {unset}");
+        let here = environment::variables();
+        let is_known =
+            |name: &&String| here.iter().any(|one| one.name == **name && !self.passed.differs(one));
+
+        let unknown = self.unsearched.iter().flatten().filter(|name| !is_known(name));
+        let unknown = Vec::from_iter(unknown.map(String::as_str)).join(", ");
+        ensure!(
+            unknown.is_empty(),
+            "it may contain the values of variables that are not set here, or have other values: {unknown}"
+        );
         Ok(())
     }
 
     /// Searches a run from whose logs its `secrets` have been removed.
     pub(crate) fn complete(paths: &RunPaths, secrets: &[&str]) -> anyhow::Result<()> {
-        let Some(begun) = Self::read(paths)? else { return Ok(()) };
-        begun.require_variables()?;
+        let Some(mut survey) = Self::read(paths)? else { return Ok(()) };
+        survey.require_variables()?;
 
-        let inherited = PrivateValues::of_environment();
-        let declared = PrivateValues::named(secrets.iter().map(|secret| (*secret).to_owned()).collect());
-        let had_values = !inherited.is_empty() || !declared.is_empty();
-        let mut survey =
-            Self { schema: SCHEMA, had_values, other_build: begun.other_build, ..Self::default() };
+        let environment = Environment::of_run(paths);
+        let search = Search {
+            inherited: PrivateValues::of_variables(environment.private_values(&survey.passed)),
+            declared: PrivateValues::of_variables(
+                secrets.iter().map(|secret| (*secret).to_owned()).collect(),
+            ),
+            own_words: OwnWords::of_run(paths),
+            owners: Owners::new(paths, &environment, &survey.passed),
+        };
+        survey.unsearched = None;
+        survey.had_values |= !search.inherited.is_empty() || !search.declared.is_empty();
 
         // What cannot be read is withheld in any case.
+        let had_values = survey.had_values;
         for entry in publishable(&paths.dir).take_while(|_| had_values).flatten() {
-            let path = entry.path().strip_prefix(&paths.dir)?;
-            let mut has_secret = false;
+            survey.add(&entry, entry.path().strip_prefix(&paths.dir)?, &search);
+        }
+        write_json(&paths.dir.join(FILE), &survey)
+    }
 
-            // The records of a run keep a secret that could occur by chance, and its pages quote them.
-            let is_record = entry.depth() == 1 || withheld::is_history(path);
-            let _unreadable = search(&entry, &mut |block| {
-                let of_run = declared.parts_in(block);
-                has_secret |= !of_run.is_empty();
-                survey.values.extend(of_run.into_iter().filter(|_| is_record));
+    fn add(&mut self, entry: &DirEntry, path: &Path, sought: &Search) {
+        let Search { inherited, declared, own_words, .. } = sought;
+        let mut of_run = BTreeSet::<String>::new();
+        let mut values = BTreeSet::<String>::new();
+        let _unreadable = search(entry, &mut |block| {
+            of_run.extend(declared.parts_in(block));
+            values.extend(inherited.parts_in(block));
+            false
+        });
 
-                // No other secret of the run may be stored.
-                survey.values.extend(
-                    inherited.parts_in(block).into_iter().filter(|part| !declared.occurs_in(part.as_bytes())),
-                );
-                false
-            });
-            survey.files.extend(has_secret.then(|| key(path)));
-
-            // shakedown has chosen the first names.
-            let has_secret_name = entry.depth() > 1 && !declared.parts_of(files::name(path)).is_empty();
-            survey.names.extend(has_secret_name.then(|| key(path)));
+        // A test can send a value to a node. What the node has logged, it may also have stored.
+        if path.iter().any(|name| name == "nodes") {
+            let logged = sought.variables(&values);
+            if !logged.is_empty() {
+                self.secrets_of_nodes.get_or_insert_default().extend(logged);
+            }
         }
 
+        if of_run.iter().any(|value| !own_words.has(value)) {
+            self.files.insert(key(path));
+            self.owners.insert(key(path), sought.variables(&of_run));
+        }
+
+        // shakedown has chosen the first names.
+        let in_name = if entry.depth() > 1 { declared.parts_of(files::name(path)) } else { Vec::new() };
+        if in_name.iter().any(|value| !own_words.has(value)) {
+            self.names.insert(key(path));
+        }
+
+        // The records of a run keep a secret that could occur by chance, and its pages quote them. No other may be stored.
+        let is_record = entry.depth() == 1 || withheld::is_history(path);
+        values.retain(|part| !declared.occurs_in(part.as_bytes()));
+        values.extend(of_run.into_iter().filter(|_| is_record));
+
         // Records are searched without the escapes of JSON.
-        let unescaped = survey.values.iter().flat_map(|part| serde_json::from_str(&format!("\"{part}\"")));
-        let unescaped: Vec<String> = unescaped.collect();
-        survey.values.extend(unescaped);
-        write_json(&paths.dir.join(FILE), &survey)
+        for value in values.into_iter().filter(|value| !own_words.has_long(value)) {
+            let owner = sought.variables([&value]);
+            let unescaped = serde_json::from_str::<String>(&format!("\"{value}\"")).ok();
+            for form in [value].into_iter().chain(unescaped) {
+                self.owners.insert(form.clone(), owner.clone());
+                self.values.insert(form);
+            }
+        }
+    }
+}
+
+struct Search {
+    inherited: PrivateValues,
+    /// The secrets of the run.
+    declared: PrivateValues,
+    own_words: OwnWords,
+    owners: Owners,
+}
+
+impl Search {
+    /// The variables that have these values.
+    fn variables<'a>(&self, values: impl IntoIterator<Item = &'a String>) -> BTreeSet<String> {
+        let values = values.into_iter().filter(|value| !self.own_words.has(value));
+        values.filter_map(|value| self.owners.of(value)).map(str::to_owned).collect()
     }
 }
 

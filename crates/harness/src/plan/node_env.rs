@@ -5,6 +5,7 @@
 use std::str::FromStr;
 
 use serde::Serialize;
+use targets::{Target, passwords};
 
 use super::Plan;
 
@@ -29,9 +30,18 @@ impl NodeVariable {
         self.value.as_deref().unwrap_or_default()
     }
 
-    /// A value that was not typed, and the passwords inside it.
+    /// A value that was not typed, and the passwords and other parts inside it.
     pub fn secrets(&self) -> impl Iterator<Item = &str> {
         self.secrets.iter().map(String::as_str)
+    }
+
+    /// The secrets of those variables that `public_env` does not name.
+    pub(crate) fn private<'a>(
+        all: &'a [Self],
+        target: Option<&dyn Target>,
+    ) -> impl Iterator<Item = &'a str> + use<'a> {
+        let public = target.map(|target| target.inheritance().public).unwrap_or_default();
+        all.iter().filter(move |one| !public.iter().any(|name| name == one.name())).flat_map(Self::secrets)
     }
 
     /// Parses the option of one layer. Its variable need not be set if a higher layer replaces it.
@@ -43,7 +53,9 @@ impl NodeVariable {
 
         let value = given.map(str::to_owned).or_else(|| std::env::var(name).ok());
         let secrets = match (given, &value) {
-            (None, Some(value)) => [vec![value.clone()], targets::passwords::in_text(value)].concat(),
+            (None, Some(value)) => {
+                [vec![value.clone()], passwords::in_text(value), passwords::parts(value)].concat()
+            }
             _ => Vec::new(),
         };
         Ok(Self { typed: typed.to_owned(), value, secrets })
@@ -72,7 +84,7 @@ impl Plan {
         let mut all = self.target.configuration().secrets();
 
         // The run directory shows the name of the target in any case, and `rerun` needs it.
-        let passed = self.options.node_env.iter().flat_map(NodeVariable::secrets);
+        let passed = NodeVariable::private(&self.options.node_env, Some(&*self.target));
         all.extend(
             passed
                 .filter(|value| !self.target.origin().contains(value) && !self.target.name().contains(value)),

@@ -1,11 +1,12 @@
 //! Removes secrets from the files of a run and from what is printed. The target and the plan say which values are secrets.
 //!
-//! A secret is found as it is, in base64 (also as a part of a longer text, such as `user:secret`), and with any of its characters
-//! escaped as in URLs, JSON, XML, SQL and shells. It is not found if it is hashed, encrypted or compressed.
+//! A secret is found as it is, in base64 (also as a part of a longer text, such as `user:secret`), as a list of its bytes, and with
+//! any of its characters escaped as in URLs, JSON, XML, SQL and shells. It is not found if it is hashed, encrypted or compressed.
 //!
 //! Only free text is changed: logs, generated configuration, and parts of shakedown's [`records`]. The data directories of
 //! the nodes are not, because a changed file would look like corrupted data.
 
+mod byte_lists;
 pub(crate) mod names;
 pub(crate) mod records;
 
@@ -16,11 +17,12 @@ use std::path::{Path, PathBuf};
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD_NO_PAD;
-use internal::lists::distinct;
+use internal::lists::{Order, distinct};
 use internal::text::{LEAST_SECRET_CHARS, REMOVED};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::byte_lists::ByteLists;
 use crate::any_of::AnyOf;
 use crate::{files, print};
 
@@ -224,6 +226,7 @@ pub(crate) struct Patterns {
     first: [bool; 256],
     /// Finds the places at which one can begin, so that large logs are not compared byte by byte.
     prefixes: AnyOf,
+    byte_lists: ByteLists,
 }
 
 impl Patterns {
@@ -242,7 +245,7 @@ impl Patterns {
         }
         let prefixes = AnyOf::new(&distinct(all.iter().flat_map(|pattern| prefixes(pattern))))
             .expect("invariant: the environment is too small to exceed the limits of the automaton");
-        Self { all, first, prefixes }
+        Self { all, first, prefixes, byte_lists: ByteLists::of(secrets) }
     }
 
     /// The text without secrets, if it has any.
@@ -269,7 +272,8 @@ impl Patterns {
             places.extend(length.map(|length| at..at + length));
             at += length.unwrap_or(1);
         }
-        places
+        places.extend(self.byte_lists.places(text));
+        merged(places)
     }
 
     /// The length of the longest secret at the beginning of a text.
@@ -282,6 +286,19 @@ impl Patterns {
         let candidates = self.all.iter().filter(|pattern| is_escape || first_byte(pattern) == byte);
         candidates.filter_map(|pattern| length(pattern, text)).max()
     }
+}
+
+/// Places in ascending order and without overlaps.
+pub(crate) fn merged(mut places: Vec<Range<usize>>) -> Vec<Range<usize>> {
+    places.order_by_key(|place| place.start);
+    places.dedup_by(|next, kept| {
+        let overlaps = next.start < kept.end;
+        if overlaps {
+            kept.end = kept.end.max(next.end);
+        }
+        overlaps
+    });
+    places
 }
 
 /// Everything that [`length`] accepts for a pattern begins with one of these: its first characters, up to

@@ -102,6 +102,13 @@ impl SystemFiles {
         originals
     }
 
+    /// The small text files that git tracks, each with the content that git has.
+    pub(crate) fn in_git(&self) -> Vec<(PathBuf, String)> {
+        let mut originals = self.originals();
+        originals.retain(|file| file.metadata().is_ok_and(|found| is_small(&found)));
+        originals.into_iter().filter_map(|file| staged(&file).map(|text| (file, text))).collect()
+    }
+
     /// The files in their own folder.
     pub(crate) fn originals(&self) -> Vec<PathBuf> {
         self.target_files.keys().map(|name| self.here().join(name)).collect()
@@ -196,6 +203,13 @@ fn is_tracked(file: &Path) -> bool {
     git.arg("-C").arg(file.parent().unwrap_or(file));
     git.args(["--literal-pathspecs", "ls-files", "--error-unmatch", "--"]).arg(file);
     git.output().is_ok_and(|output| output.status.success())
+}
+
+fn staged(file: &Path) -> Option<String> {
+    let file = file.canonicalize().ok()?;
+    let mut git = Command::new("git");
+    git.arg("-C").arg(file.parent()?).args(["cat-file", "blob", &format!(":0:./{}", files::name(&file))]);
+    String::from_utf8(git.output().ok().filter(|output| output.status.success())?.stdout).ok()
 }
 
 fn is_small(metadata: &fs::Metadata) -> bool {

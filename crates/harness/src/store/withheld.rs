@@ -2,6 +2,8 @@
 //!
 //! A command that needs a withheld file refuses the copy, because its verdict could be wrong without it.
 
+use std::collections::BTreeSet;
+use std::fmt;
 use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
@@ -21,22 +23,53 @@ const SCHEMA: u32 = 1;
 pub(crate) enum Reason {
     #[strum(to_string = "is withheld, because it contains a secret")]
     Secret,
+    #[strum(to_string = "is withheld, because the nodes got a secret")]
+    SecretOfNodes,
     #[strum(to_string = "is withheld, because it contains a private key")]
     PrivateKey,
     #[strum(to_string = "is withheld, because git does not track it")]
     Untracked,
     #[strum(to_string = "is withheld, because it cannot be searched for secrets")]
     Unsearchable,
-    #[strum(to_string = "has `[removed]` in place of a secret among the options")]
+    #[strum(to_string = "has `[removed]` among the options, in place of a secret")]
     HiddenOption,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, derive_more::Display)]
-#[display("`{path}` {reason}")]
+/// Why something is withheld.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Cause {
+    pub(crate) reason: Reason,
+    pub(crate) variables: BTreeSet<String>,
+}
+
+impl From<Reason> for Cause {
+    fn from(reason: Reason) -> Self {
+        Self { reason, variables: BTreeSet::new() }
+    }
+}
+
+impl Cause {
+    pub(crate) fn of(self, path: String) -> Withheld {
+        Withheld { path, reason: self.reason, variables: self.variables }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Withheld {
     /// A file or folder, relative to the run directory.
     pub(crate) path: String,
     pub(crate) reason: Reason,
+    /// The environment variables that have the secret, if any has.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) variables: BTreeSet<String>,
+}
+
+impl fmt::Display for Withheld {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "`{}` {}", self.path, self.reason)?;
+        let names = Vec::from_iter(self.variables.iter().map(|name| format!("`{name}`")));
+        if names.is_empty() { Ok(()) } else { write!(out, " from {}", names.join(", ")) }
+    }
 }
 
 #[derive(Serialize, Deserialize)]

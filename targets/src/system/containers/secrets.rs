@@ -21,7 +21,7 @@ use crate::template::variable;
 const FILE_LIMIT_KIB: usize = 32;
 
 impl System {
-    /// Adds the secrets of all services, and the passwords inside the values of `{env.NAME}`. `text` is the description.
+    /// Adds the secrets of all services, and the passwords and parts of the values of `{env.NAME}`. `text` is the description.
     pub(in crate::system) fn add_found_secrets(&mut self, text: &str) {
         let services =
             Vec::from_iter(self.each_role().flat_map(|role| role.description.role.services.clone()));
@@ -30,7 +30,14 @@ impl System {
 
         let is_private = |name: &str| variable(name).is_some_and(|name| public.iter().all(|one| one != name));
         let named = self.secrets.0.iter().filter(|(name, _)| is_private(name));
-        found.extend(named.flat_map(|(_, value)| passwords::in_text(value)));
+        let named = Vec::from_iter(named.map(|(_, value)| value));
+        found.extend(named.iter().flat_map(|value| passwords::in_text(value)));
+
+        // The files of the run show the description and its folder in any case.
+        let folder = self.here.to_string_lossy();
+        let parts = named.into_iter().chain(&found).flat_map(|value| passwords::parts(value));
+        let parts = Vec::from_iter(parts.filter(|part| !text.contains(part) && !folder.contains(part)));
+        found.extend(parts);
 
         for file in distinct(services.iter().flat_map(|service| &service.secret_files)) {
             // A line such as `port = 5432` must stay in the copy of the description.

@@ -36,10 +36,14 @@ const TYPED: [&str; 10] = [
 const SYMPTOMS: [&str; 8] =
     ["anomalies", "doubts", "failure", "failures", "findings", "incidents", "known", "symptoms"];
 
+/// Whether a field has texts of the user or of a program, at any depth.
+pub(super) fn is_free(name: &str) -> bool {
+    is_text_or_data(name) || TYPED.contains(&name)
+}
+
 /// Whether `value` is hidden in the `text` of a field, which is named as `/log/text`.
 pub(super) fn hides(field: &str, text: &str, value: &str) -> bool {
     let names = Vec::from_iter(field.split('/'));
-    let is_free = |name: &&str| is_text_or_data(name) || TYPED.contains(name);
     let is_keyword = text
         .bytes()
         .all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b':' | b'/' | b'.' | b'+'));
@@ -47,7 +51,7 @@ pub(super) fn hides(field: &str, text: &str, value: &str) -> bool {
     match names[..] {
         // The next night reads the options that an exploration has chosen.
         [.., "step", "options"] | [.., "about", "commit"] => false,
-        _ if names.iter().any(is_free) => true,
+        _ if names.iter().any(|name| is_free(name)) => true,
         [.., name] if FIXED.contains(&name) => false,
         [.., outer, "name" | "short_name"] if SYMPTOMS.contains(&outer) => true,
         _ => !is_keyword || is_distinctive(value.as_bytes()),

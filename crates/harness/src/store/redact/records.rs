@@ -114,7 +114,7 @@ fn replacement(string: &[u8], fields: &[&[u8]], is_name: bool, secrets: &Secrets
 }
 
 /// The beginning of a recorded error that checks read.
-fn tag_length(error: &str) -> usize {
+pub(crate) fn tag_length(error: &str) -> usize {
     let until_text = || error.find(": ").map_or(0, |end| end + ": ".len());
     match Exchange::parse(error) {
         Some(Exchange::CutOff | Exchange::Compacted(_)) => error.len(),
