@@ -11,10 +11,14 @@ use serde_json::Value;
 
 use crate::common::{Folder, ROOT, assert_has, has, said, stdout};
 
-const RELEASES: [&str; 7] = ["7864dea", "1d625c3", "a36a935", "a4d2887", "2b53a78", "9144ca2", "32d13dd"];
+const RELEASES: [&str; 8] =
+    ["7864dea", "1d625c3", "a36a935", "a4d2887", "2b53a78", "9144ca2", "32d13dd", "bfd62e4"];
 /// The releases with a release check, each with the id and the date of its bug.
-const CHECKS: [(&str, &str, &str); 2] =
-    [("9144ca2", "038ed7b0", "2027-01-04"), ("32d13dd", "54826257", "2027-01-05")];
+const CHECKS: [(&str, &str, &str); 3] = [
+    ("9144ca2", "038ed7b0", "2027-01-04"),
+    ("32d13dd", "54826257", "2027-01-05"),
+    ("bfd62e4", "3a6ee385", "2027-01-10"),
+];
 /// The bugs of `bugs.tar.gz`, by their targets.
 const BUGS: [(&str, &str); 2] = [("known", "b50a1698"), ("kv", "038ed7b0")];
 /// The stored runs of `kv.toml` need it.
@@ -93,7 +97,7 @@ fn night_of_each_release_has_passed_and_is_the_previous_one_of_a_new_plan() {
 
         dir.run(
             0,
-            "campaign plan --target liar --workload set --faults none --date 2027-01-06 --previous night",
+            "campaign plan --target liar --workload set --faults none --date 2027-01-11 --previous night",
         );
         let (next, _) = stored::open_plan(&dir.read("plan.jsonl")).unwrap();
         assert_eq!(next.nights[0].digest, summary(&dir, "night").plan.digest);
@@ -176,7 +180,7 @@ fn release_check_keeps_its_regression_and_its_bug_goes_on() {
         if has(SWITCH) {
             assert_has(&dir.run(1, &format!("campaign retest night {id}")), &["bad: this build has the bug"]);
 
-            let next = "campaign --target kv.toml --faults none --time-limit 1s --date 2027-01-06";
+            let next = "campaign --target kv.toml --faults none --time-limit 1s --date 2027-01-11";
             dir.run(1, &format!("{next} --previous night --out next"));
             let next = summary(&dir, "next");
             assert_eq!((bugs(&next), news(&next)), (expected.to_vec(), [0, 1, 0]));

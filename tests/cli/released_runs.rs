@@ -15,7 +15,7 @@ use serde_json::Value;
 use crate::common::{Folder, ROOT, Running, assert_has, stdout};
 
 /// The releases, each with the outcome of its run.
-const RELEASES: [(&str, RunOutcome); 8] = [
+const RELEASES: [(&str, RunOutcome); 9] = [
     ("3ef888e", Unknown),
     ("7864dea", Unknown),
     ("1d625c3", Unknown),
@@ -24,6 +24,7 @@ const RELEASES: [(&str, RunOutcome); 8] = [
     ("2b53a78", Valid),
     ("9144ca2", Unknown),
     ("32d13dd", Unknown),
+    ("bfd62e4", Unknown),
 ];
 /// The positions of the first releases with crash tests, and with test commands.
 const FIRST_SWEEP: usize = 3;
@@ -63,7 +64,13 @@ fn assert_opens(release: &str, archive: &str, outcome: RunOutcome) -> Folder {
     dir.write("stored/report.html", "");
     let said = dir.run(0, "report stored");
     assert!(!said.contains("note:"), "{said}");
-    assert_has(&dir.read("stored/report.html"), &[&format!("<title>{}", outcome.name()), "--faults"]);
+
+    // A page shows the short command if the run has one. That leaves out the default faults.
+    let record: Value = serde_json::from_str(&before[0]).unwrap();
+    let short =
+        record["short_repro"].as_str().filter(|short| !short.is_empty() && !short.contains("--nemesis"));
+    let option = if short.is_none_or(|short| short.contains("--faults")) { "--faults" } else { "--seed" };
+    assert_has(&dir.read("stored/report.html"), &[&format!("<title>{}", outcome.name()), option]);
 
     assert_has(&dir.run(0, "logs stored"), &["n1"]);
     let trace: Value = serde_json::from_str(&stdout(&dir.run(0, "export stored --format trace"))).unwrap();
@@ -168,6 +175,7 @@ fn data_directory_of_each_release_keeps_its_keys() {
         2b53a78: value 90 ü
         9144ca2: value 90 ü
         32d13dd: value 90 ü
+        bfd62e4: value 90 ü
     "#]]
     .assert_eq(&RELEASES.map(with_node).concat());
 }
