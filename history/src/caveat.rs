@@ -261,12 +261,14 @@ pub enum Caveat {
         /// Complete sentences.
         detail: String,
     },
-    /// Changes ended `ok` with another response than most of their function. It is shown only with a proof that has one of them.
-    UnusualResponse {
-        /// The first of these responses, in quotes. The others differ from it in numbers and ids.
-        response: String,
-        /// The process and the start of each operation.
-        operations: Vec<(Process, Nanos)>,
+    /// One of several forms of response that only their status made a success. It may be a refusal in unknown words.
+    ResponseForm(ResponseForm),
+    /// Several nodes of a role led steadily outside faults and their time to recover, and its description lacks `shards`.
+    SeveralLeaders {
+        /// The end of the observation.
+        time: Nanos,
+        /// The nodes that led.
+        nodes: Vec<NodeId>,
     },
     /// The processes that listened for the clients of a node have ended by themselves, and the command of the node went on.
     ServerExit(ServerExit),
@@ -280,6 +282,30 @@ pub enum Caveat {
         /// The faults, as named on the command line.
         faults: Vec<String>,
     },
+}
+
+/// The contents of a [`Caveat::ResponseForm`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ResponseForm {
+    /// The first of these responses, in quotes. The others differ from it in numbers and ids.
+    pub response: String,
+    /// The key and value for the table of the client that keep it from counting as `ok`: `fail = "not leader"`.
+    pub line: String,
+    /// The changes that got it.
+    pub changes: Vec<Changes>,
+}
+
+/// All operations of one function that one process began in a time, and that ended `ok`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Changes {
+    /// The function.
+    pub f: String,
+    /// The process.
+    pub process: Process,
+    /// The invocation of the first one.
+    pub from: Nanos,
+    /// The invocation of the last one.
+    pub to: Nanos,
 }
 
 /// The circumstances of a [`Caveat::ServerExit`].

@@ -53,7 +53,9 @@ pub mod timeline;
 mod unreadable;
 pub mod values;
 
-pub use caveat::{Caveat, LineSort, MissingFault, ServerExit, StartControl, TracedPeriod};
+pub use caveat::{
+    Caveat, Changes, LineSort, MissingFault, ResponseForm, ServerExit, StartControl, TracedPeriod,
+};
 pub use columns::Operations;
 pub use declined::Declined;
 pub use event::{Event, EventKind, Header, NodeId, Process};

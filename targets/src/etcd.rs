@@ -266,6 +266,10 @@ impl Control for Etcd {
         Box::new(Admin::new(PAGE_TIMEOUT))
     }
 
+    fn has_shards(&self) -> Option<bool> {
+        Some(false)
+    }
+
     fn reports(&self) -> StatusFields {
         StatusFields::ALL
     }

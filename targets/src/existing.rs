@@ -132,6 +132,10 @@ impl<T: Shareable> Control for Existing<T> {
         T::confined_probe(self.access.connector(routes), self.prefix.clone())
     }
 
+    fn has_shards(&self) -> Option<bool> {
+        self.base.control().has_shards()
+    }
+
     fn reports(&self) -> StatusFields {
         self.base.control().reports()
     }

@@ -243,6 +243,10 @@ impl Control for Postgres {
         Box::new(PostgresStatus::default())
     }
 
+    fn has_shards(&self) -> Option<bool> {
+        Some(false)
+    }
+
     fn reports(&self) -> StatusFields {
         StatusFields { leader: true, ..StatusFields::NONE }
     }

@@ -163,6 +163,10 @@ impl Control for Raft {
         Box::new(Admin::new(STATUS_TIMEOUT))
     }
 
+    fn has_shards(&self) -> Option<bool> {
+        Some(false)
+    }
+
     fn reports(&self) -> StatusFields {
         StatusFields::ALL
     }

@@ -138,8 +138,60 @@ fn load_without_extension_ends_in_time_with_advice() {
     assert!(reason.ends_with("Use a longer --time-limit."), "{reason}");
 }
 
+/// Replaces a string in a file of the folder.
+fn replace(dir: &Folder, file: &str, from: &str, to: &str) {
+    let text = dir.read(file);
+    assert!(text.contains(from), "{from}");
+    dir.write(file, &text.replace(from, to));
+}
+
+#[test]
+fn try_says_that_the_string_of_the_leader_is_in_every_status() {
+    let dir = store_with_index(false);
+    replace(&dir, "store.toml", r#"leader = "primary""#, r#"leader = "applied""#);
+    let text = dir.run(0, "try store.toml");
+    assert_has(&text, &["matches too much"]);
+    assert!(!text.contains("has shards"), "{text}");
+}
+
 mod long {
     use super::*;
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn stuck_replica_is_found_although_every_node_seems_to_lead_unless_there_are_shards() {
+        let dir = store_with_index(true);
+        replace(&dir, "store.toml", r#"leader = "primary""#, r#"leader = "applied""#);
+
+        // The third node has to follow until the load begins.
+        replace(&dir, "mykv.py", "len(self.log.lines) > 5", "len(self.log.lines) > 30");
+        dir.run(1, &format!("{RUN} --time-limit 3s"));
+        assert_eq!(dir.verdict().anomalies[0].kind, "replica-stuck");
+
+        dir.write("store.toml", &format!("shards = true\n{}", dir.read("store.toml")));
+        assert_has(&dir.run(0, &format!("{RUN} --time-limit 2s --verbose")), &["has shards"]);
+    }
+
+    #[test]
+    #[ignore = "part of `cargo xtask ci`"]
+    fn second_leader_after_the_start_puts_a_stuck_replica_in_doubt_until_the_key_decides() {
+        let dir = store_with_index(true);
+        let later = "if self.is_primary or self.id == 2 and len(self.log.lines) > 30 else \"copy\"";
+        replace(&dir, "mykv.py", r#"if self.is_primary else "copy""#, later);
+        replace(
+            &dir,
+            "mykv.py",
+            r#"f"{role}, applied"#,
+            r#"f"{role}, term: {int(self.is_primary)}, applied"#,
+        );
+        replace(&dir, "store.toml", "\napplied =", "\nterm = \"term\"\napplied =");
+
+        dir.run(3, &format!("{RUN} --time-limit 3s"));
+        assert_has(&dir.verdict().reason, &["n1, n2 led together", "`shards = true`"]);
+
+        dir.write("store.toml", &format!("shards = false\n{}", dir.read("store.toml")));
+        dir.run(1, &format!("{RUN} --time-limit 3s"));
+    }
 
     #[test]
     #[ignore = "part of `cargo xtask ci`"]

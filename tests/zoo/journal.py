@@ -28,6 +28,7 @@ BATCH_S = 0.04
 # More than a sweep allows a start at first.
 SLOW_START_S = 3
 WARM_UP_S = 4
+REFUSALS = 20
 RACE = __file__ + ".race"
 
 HABITS = {
@@ -49,6 +50,8 @@ HABITS = {
     "flood": "writes 600 MiB in a compaction",
     "batches": "collects requests for a while, so that reads and writes overlap also on an idle machine",
     "warms-up": "accepts one write, and then none for a while",
+    "refuses-in-words": "answers its first writes after a restart with `200 not leader`, and others with `200 stored`",
+    "absent-is-error": "answers a read of an absent key with the status 500",
     "sold-out": "refuses every write after a crash with the status 409",
 }
 BUGS = {
@@ -179,6 +182,7 @@ class Store:
         self.writes = 0
         self.unwritten = b""
         self.is_late = False
+        self.refusals = REFUSALS if os.path.exists("journal") else 0
 
         # These bugs end at the first restart, so that only a recorded state shows them, and no second crash.
         if os.path.exists("journal"):
@@ -334,9 +338,16 @@ class Store:
 
         if "table" in self.switches and not os.path.exists("table"):
             return 404, ""
+        if value and "refuses-in-words" in self.switches:
+            if self.refusals:
+                self.refusals -= 1
+                return 200, "not leader"
+            return self.write(key, value), "stored"
         if value:
             return self.write(key, value), ""
-        return (200, self.values[key]) if key in self.values else (404, "")
+        if key in self.values:
+            return 200, self.values[key]
+        return (500 if "absent-is-error" in self.switches else 404), ""
 
     def stop(self) -> None:
         self.commit()

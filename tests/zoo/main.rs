@@ -25,6 +25,7 @@ mod machine;
 mod matrix;
 mod missing_faults;
 mod quorums;
+mod responses;
 mod roles;
 mod servers;
 mod shapes;

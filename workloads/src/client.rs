@@ -111,7 +111,7 @@ pub trait Client: Send {
         None
     }
 
-    /// The status and the body of the last response, if a description has decided what it means.
+    /// The status and the body of the last response, if nothing but that status has made it a success.
     fn response(&self) -> Option<(u16, &[u8])> {
         None
     }

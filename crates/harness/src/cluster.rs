@@ -157,8 +157,8 @@ pub(crate) struct RunCluster {
     pub(crate) key_client: Mutex<Option<Weak<dyn KeyClient>>>,
     /// By the name of the role.
     leaders: Mutex<BTreeMap<String, KnownLeader>>,
-    /// The first leaders of each role with shards.
-    shards: Mutex<BTreeMap<String, Vec<NodeId>>>,
+    /// The roles in which several nodes led before the first fault.
+    shards: Mutex<BTreeMap<String, shards::Leaders>>,
     node_names: OnceLock<Arc<NodeNames>>,
     slowest_failover: Mutex<Option<Duration>>,
     /// The same, for roles whose logs show the leader.

@@ -2,6 +2,7 @@
 //!
 //! It needs no plan, target or nemesis. The only processes that it starts are users' models and checks.
 
+mod acknowledgements;
 mod after_heal;
 mod assertions;
 pub(crate) mod check_progress;

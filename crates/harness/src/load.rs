@@ -4,6 +4,7 @@
 //! unknown outcome the worker continues as a new process with a new connection, and so it does when it leaves
 //! a node that does not serve it ([`Home`]).
 
+pub(crate) mod absent_keys;
 mod alarm;
 pub(crate) mod answers;
 pub(crate) mod commands;
@@ -21,7 +22,6 @@ mod open_watches;
 pub(crate) mod overhead;
 mod pause;
 pub(crate) mod probes;
-mod responses;
 mod retired_keys;
 mod runtime;
 pub(crate) mod served;
@@ -64,7 +64,6 @@ use self::late_answers::LateAnswers;
 use self::left_keys::LeftKeys;
 use self::open_keys::OpenKeys;
 use self::open_watches::OpenWatches;
-use self::responses::Responses;
 pub(crate) use self::runtime::runtime;
 use self::served::{Ended, ServedFunctions};
 pub(crate) use self::session::Session;
@@ -124,7 +123,6 @@ pub(crate) struct Load {
     /// The start of the last write that succeeded; of any operation, if the workload only reads.
     pub(crate) progress: Served,
     pub(crate) answers: Answers,
-    pub(crate) responses: Responses,
     /// `None` in a run without faults.
     served: Option<Mutex<ServedFunctions>>,
     /// How many numbers the [probes] have taken.
@@ -246,7 +244,6 @@ impl Load {
             writes: WriteStreak::new(plan),
             progress: Served::default(),
             answers: Answers::default(),
-            responses: Responses::default(),
             served: (!plan.nemesis.is_empty()).then(Mutex::default),
             probed_numbers: 0.into(),
             key_room: plan.target.key_room(),

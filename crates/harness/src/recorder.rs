@@ -5,6 +5,7 @@
 //! the run is notified.
 
 pub(crate) mod machine;
+pub(crate) mod responses;
 pub(crate) mod stall;
 
 use std::collections::BTreeSet;
@@ -26,6 +27,7 @@ use nemesis::runner::Served;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
+use self::responses::Responses;
 use crate::store;
 
 /// The queue length. Clients wait if the queue is full.
@@ -71,6 +73,7 @@ impl LiveCounts {
 pub(crate) struct Recorder {
     queue: mpsc::Sender<Record>,
     pub(crate) counts: Arc<LiveCounts>,
+    pub(crate) responses: Arc<Mutex<Responses>>,
     pub(crate) clock: Clock,
 }
 
@@ -103,7 +106,7 @@ impl Recorder {
             .name("recorder".into())
             .spawn(move || files.record_all(receiver).map_err(explain))
             .context("cannot start the recorder's thread")?;
-        Ok((Self { queue, counts, clock }, Ending(thread)))
+        Ok((Self { queue, counts, responses: Arc::default(), clock }, Ending(thread)))
     }
 
     /// Whether an error has ended recording.
@@ -226,8 +229,8 @@ impl MemoryRecorder {
         let (queue, mut records) = mpsc::channel(QUEUE_RECORDS);
         let counts = Arc::new(LiveCounts::default());
         let buffer = Arc::new(Mutex::new(Buffer::default()));
-        let started =
-            Self { recorder: Recorder { queue, counts: counts.clone(), clock }, buffer: buffer.clone() };
+        let recorder = Recorder { queue, counts: counts.clone(), responses: Arc::default(), clock };
+        let started = Self { recorder, buffer: buffer.clone() };
 
         tokio::spawn(async move {
             while let Some(record) = records.recv().await {
@@ -250,6 +253,11 @@ impl MemoryRecorder {
         std::mem::take(&mut self.buffer.lock().history)
     }
 
+    /// The responses since the last call.
+    pub(crate) fn take_responses(&self) -> Responses {
+        std::mem::take(&mut self.recorder.responses.lock())
+    }
+
     /// The other events since [`Self::clear`].
     pub(crate) async fn entries(&self) -> Vec<RunEntry> {
         self.recorder.flush().await;
@@ -259,6 +267,7 @@ impl MemoryRecorder {
     pub(crate) async fn clear(&self) {
         self.recorder.flush().await;
         *self.buffer.lock() = Buffer::default();
+        self.take_responses();
     }
 }
 

@@ -252,9 +252,15 @@ async fn further(target: &dyn Target, cluster: &RunCluster, output: &Output<'_>)
         let advice = "That is correct for a refusal. If it is a result, use strings that tell the two apart";
         output.line("Warning", &format!("{sentence} {advice}"));
     }
-    if let Some(leaders) = cluster.shards_of(&cluster.followed_role().name) {
-        output
-            .line("leaders", &format!("{}; so the system has shards", checker::text::joined(leaders, ", ")));
+    for warning in cluster.roles.all().iter().filter_map(|role| cluster.loose_leader(role)) {
+        output.line("Warning", &warning);
+    }
+
+    let role = cluster.followed_role();
+    if let Some(leaders) = cluster.shards_of(&role.name).filter(|leaders| !leaders.is_empty()) {
+        let is_guessed = cluster.stated_shards(role).is_none() && cluster.loose_leader(role).is_none();
+        let guess = if is_guessed { "; so the system has shards" } else { "" };
+        output.line("leaders", &format!("{}{guess}", checker::text::joined(leaders, ", ")));
     } else if target.control().reports().leader {
         let leader = cluster.find_leader().await.map(|node| node.0);
         output.line("leader", &leader.unwrap_or_else(|why| format!("no node says that it leads\n{why}")));

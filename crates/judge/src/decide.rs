@@ -83,6 +83,8 @@ impl<'a> Case<'a> {
         all.extend(seen::examination::all(evidence));
         seen::tracing::mark(&mut all, evidence, timeline);
 
+        all.iter_mut().for_each(|seen| seen::shards::mark(seen, evidence));
+
         let losses = UndoneSync::all(evidence.entries);
         let marked =
             all.into_iter().map(|seen| unseen_sync::mark(seen, &losses, &evidence.history.operations));

@@ -156,6 +156,10 @@ pub const TABLE: &[Row] = &[
         "all nodes, for 10 s after a wait that ended starved"),
     row(Fact::Backlog, &[WrongResult], Covers::Itself, Doubted(Doubt::Undecided),
         "the kinds of anomalies that were still becoming fewer at the final reads"),
+    row(Fact::UnusualResponse, &[WrongResult], Covers::Itself, Doubted(Doubt::UnusualResponse),
+        "the kinds of anomalies that vanish once [unusual acknowledgements](clients.md#unusual-acknowledgements) count as `info`"),
+    row(Fact::SeveralLeaders, &[FailedReplica, BrokenInvariant], Covers::Itself, Doubted(Doubt::Shards),
+        "`replica-stuck` in a role without the key `shards`, if several of its nodes led steadily outside faults and their time to recover"),
 
     // Crash states. A second try can prove a failure, but never excuses one.
     row(Fact::PidTaken, &[RefusedStart], Covers::Itself, Excused(Excuse::PidTaken),

@@ -106,6 +106,10 @@ pub enum Doubt {
     UnseenSync,
     #[strum(to_string = "neither `forbidden_log` nor `allowed_log` names the panic")]
     Panic,
+    #[strum(to_string = "an unusual response that counts as `ok` may be a refusal")]
+    UnusualResponse,
+    #[strum(to_string = "several nodes have led together, and the description lacks `shards`")]
+    Shards,
     #[strum(to_string = "a watchdog may have aborted a worker that an earlier fault had made late")]
     Watchdog,
     #[strum(to_string = "tracing for sites may be the cause")]
@@ -128,6 +132,8 @@ impl Doubt {
             | Self::FirstStart
             | Self::UnseenSync
             | Self::Panic
+            | Self::UnusualResponse
+            | Self::Shards
             | Self::Watchdog
             | Self::Traced => true,
             Self::NotStarted | Self::Undecided | Self::Untested | Self::Starved => false,

@@ -29,6 +29,7 @@ pub(crate) const CRASH: &str = "crash";
 pub(crate) const FORBIDDEN_LOG: &str = "forbidden-log";
 pub(crate) const RECOVERY: &str = "recovery";
 pub const REPLICAS: &str = "replicas";
+pub(crate) const REPLICA_STUCK: &str = "replica-stuck";
 pub(crate) const PROTOCOL: &str = "protocol";
 /// The names of these checks.
 pub const NAMES: [&str; 5] = [CRASH, FORBIDDEN_LOG, RECOVERY, REPLICAS, PROTOCOL];
@@ -295,10 +296,7 @@ fn stuck<'a>(replicas: &[Replica<'a>], events: &[RunEvent]) -> Vec<(Anomaly, Mom
     let explained = proven.map(|Stay { node, applied, from, to }| {
         let stayed = format!("it stayed at index {applied} of the log for {}", duration(to - from));
         let text = format!("Node {node} does not catch up: {stayed}, without load or faults, {ahead}.");
-        (
-            anomaly("replica-stuck", text),
-            Moment { time: from, node, what: "the first report without progress" },
-        )
+        (anomaly(REPLICA_STUCK, text), Moment { time: from, node, what: "the first report without progress" })
     });
     explained.collect()
 }

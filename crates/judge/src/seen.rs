@@ -5,6 +5,7 @@ pub(crate) mod examination;
 pub(crate) mod processes;
 pub(crate) mod samples;
 pub(crate) mod servers;
+pub(crate) mod shards;
 pub(crate) mod tracing;
 pub mod unseen_sync;
 pub(crate) mod upgrade;

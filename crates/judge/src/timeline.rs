@@ -70,6 +70,10 @@ pub enum Fact {
     LongOutage,
     /// The check had reported such anomalies less and less often, until the time to settle was over.
     Backlog,
+    /// The anomaly needs a change whose unusual response may be a refusal.
+    UnusualResponse,
+    /// See [`Caveat::SeveralLeaders`].
+    SeveralLeaders,
     /// A fault had corrupted stored data, so that a node may have forgotten its term, its vote or its entries.
     DamagedData,
     /// See [`crate::seen::unseen_sync`].

@@ -34,6 +34,8 @@ pub(super) struct HttpClient {
     table: Table,
     /// That to the last request.
     answer: Option<Answer>,
+    /// Whether nothing but its status has made that answer a success.
+    is_ok_by_status: bool,
     timeout: Duration,
     /// The last request of an operation that has several.
     step: Option<Request>,
@@ -47,6 +49,7 @@ impl HttpClient {
             server: node.http_of_one_client(timeout),
             table,
             answer: None,
+            is_ok_by_status: false,
             timeout,
             step: None,
             version: None,
@@ -73,8 +76,9 @@ impl HttpClient {
             Ok(answer) => answer,
             Err(exchange) => return completion(request.is_read(), exchange),
         };
-        let completion =
-            Response { table: &self.table, call, function, values, answer: &answer }.completion();
+        let (completion, is_ok_by_status) =
+            Response { table: &self.table, call, function, values, answer: &answer }.outcome();
+        self.is_ok_by_status = is_ok_by_status;
         self.answer = Some(answer);
         completion
     }
@@ -111,7 +115,7 @@ impl Client for HttpClient {
     }
 
     fn response(&self) -> Option<(u16, &[u8])> {
-        self.answer.as_ref().map(|answer| (answer.status, &answer.body[..]))
+        self.answer.as_ref().filter(|_| self.is_ok_by_status).map(|answer| (answer.status, &answer.body[..]))
     }
 
     fn leader_hint(&self) -> Option<String> {

@@ -23,7 +23,7 @@ use crate::{Routes, Target};
 /// The environment variable in which a client program gets its access. Arguments are visible to all users.
 const ACCESS_VARIABLE: &str = "SHAKEDOWN_ACCESS";
 
-const KEYS_OF_CLIENTS: [&str; 21] = [
+const KEYS_OF_CLIENTS: [&str; 22] = [
     "name",
     "description",
     "client",
@@ -44,6 +44,7 @@ const KEYS_OF_CLIENTS: [&str; 21] = [
     "request_timeout",
     "election_timeout",
     "settle",
+    "shards",
     "never_run",
 ];
 

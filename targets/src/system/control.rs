@@ -70,6 +70,12 @@ impl Control for System {
         started.description.starts_in_order().then_some(started)
     }
 
+    fn has_shards(&self) -> Option<bool> {
+        // The description of a baseline may be older than the key.
+        let stated = self.description.shards.or(self.started().description.shards);
+        stated.or_else(|| (self.terms() == Some(Terms::Raft)).then_some(false))
+    }
+
     fn terms(&self) -> Option<Terms> {
         let status = self.started().description.status.as_ref().filter(|status| status.term.is_some())?;
         let is_raft = status.raft_terms.as_ref().is_some_and(|is_raft| *is_raft.get_ref());

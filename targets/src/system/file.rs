@@ -233,6 +233,9 @@ pub(super) struct Description {
     /// another node became the leader.
     #[serde(default)]
     pub(super) needs_failover: bool,
+    /// Whether the nodes are divided into [shards](../shards.md), each with a leader and a quorum of its own. Default: `false` with
+    /// `raft_terms`; otherwise `true` if several nodes lead steadily before the first fault.
+    pub(super) shards: Option<bool>,
     /// Whether nodes of an old and a new build may run at the same time. With `false`, an upgrade stops all nodes before it
     /// starts the new build. Default: `true`.
     pub(super) mixed_versions: Option<bool>,

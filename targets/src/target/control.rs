@@ -21,6 +21,11 @@ pub trait Control: Send + Sync {
     /// What that probe can tell.
     fn reports(&self) -> StatusFields;
 
+    /// Whether its nodes are divided into shards; `None` if a run has to find that out.
+    fn has_shards(&self) -> Option<bool> {
+        None
+    }
+
     /// The line by which the logs show the leader, if the probe does not.
     fn leader_line(&self) -> Option<&LeaderLine> {
         None

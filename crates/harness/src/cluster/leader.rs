@@ -61,10 +61,7 @@ impl RunCluster {
 
     pub(crate) fn reports_of(&self, role: &Role) -> StatusFields {
         let reported = self.control_of(&role.nodes[0]).reports();
-
-        // Each shard has indexes and data of its own.
-        let is_comparable = self.shards_of(&role.name).is_none() || self.has_equal_copies(role);
-        StatusFields { progress: reported.progress && is_comparable, ..reported }
+        StatusFields { progress: reported.progress && self.are_comparable(role), ..reported }
     }
 
     /// The role whose leader is meant where no role is named: the one nearest to the clients that reports one.
@@ -92,6 +89,11 @@ impl RunCluster {
 
     pub(super) fn known_leaders(&self, role: &str) -> Vec<NodeId> {
         self.leaders.lock().get(role).map(|known| known.nodes.clone()).unwrap_or_default()
+    }
+
+    /// Whether several nodes have said that they lead, and none of them has denied it since.
+    pub(super) fn has_several_claims(&self, role: &Role) -> bool {
+        self.leaders.lock().get(&role.name).is_some_and(|known| known.claims.0.len() > 1)
     }
 
     /// The leader of a role; with shards, one of them.

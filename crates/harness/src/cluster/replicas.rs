@@ -65,11 +65,27 @@ impl RunCluster {
 
     /// The replica of the leader before a write that was acknowledged while it led.
     pub(crate) async fn leading_replica(&self, role: &Role) -> Option<(NodeId, Replica)> {
+        if self.shares_log(role) {
+            return self.foremost_replica(role).await;
+        }
+
         let before = self.leadership(role).await?;
         let replica = self.replica_of(&before.0).await?;
 
         let is_confirmed = self.writes_under(&before.0).await && self.leadership(role).await? == before;
         is_confirmed.then_some((before.0, replica))
+    }
+
+    /// The same if every node seems to lead. The one that counts as the leader could be the one that is stuck.
+    async fn foremost_replica(&self, role: &Role) -> Option<(NodeId, Replica)> {
+        let active = role.nodes.iter().filter(|node| self.processes.is_active(node));
+        let replicas =
+            join_all(active.map(async |node| Some((node.clone(), self.replica_of(node).await?)))).await;
+        let (node, replica) = replicas.into_iter().flatten().max_by_key(|(_, replica)| replica.applied)?;
+
+        let is_confirmed =
+            self.write_through_any().await && self.replica_of(&node).await?.applied >= replica.applied;
+        is_confirmed.then_some((node, replica))
     }
 
     /// For a crash state: the replicas of the voting members when all are at the same index, or else their last known states.

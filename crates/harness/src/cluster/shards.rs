@@ -1,14 +1,16 @@
-//! Whether a role has shards: several of its nodes lead steadily before the first fault.
+//! Whether a role has shards: its description says so, or several of its nodes lead steadily before the first fault.
 //!
 //! Which nodes belong to which shard stays unknown. So such a role keeps its quorum only while it lacks at most one node, and the
-//! indexes and digests of its nodes are not compared, unless its description says that all hold the same data.
+//! indexes and digests of its nodes are not compared, unless its description or its indexes show that all hold the same data.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
-use history::{NodeId, Role};
+use history::{Caveat, NodeId, Role};
+use machine::FaultPeriod;
 use workloads::Request;
 
 use super::RunCluster;
@@ -23,36 +25,162 @@ const ATTEMPTS: u32 = 3;
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(5);
 const PROMPT: Duration = Duration::from_millis(400);
 
+/// So many writes to one key have to raise the index of every node.
+const COMMON_WRITES: u32 = 2;
+/// The time for the nodes to reach one index after each of them.
+const COMMON_LIMIT: Duration = Duration::from_secs(2);
+
+/// The nodes of a role that led together before the first fault.
+#[derive(Clone)]
+pub(super) struct Leaders {
+    nodes: Vec<NodeId>,
+    /// Whether all nodes seem to lead, and yet share one log.
+    share_log: bool,
+}
+
 impl RunCluster {
-    /// Call it before the first fault, when the nodes are known to have joined. Returns a sentence for each role that has shards.
+    /// Call it before the first fault, when the nodes are known to have joined. Returns a sentence for each role with several leaders.
     pub(crate) async fn find_shards(&self) -> Vec<String> {
         let mut found = Vec::new();
         for role in self.present_roles().all() {
-            let Some(leaders) = self.steady_leaders(role).await else { continue };
+            let Some(leaders) = self.first_leaders(role).await else { continue };
+            let names = checker::text::joined(&leaders.nodes, ", ");
+            self.shards.lock().insert(role.name.clone(), leaders);
 
             let subject = if role.name.is_empty() {
                 "The system".to_owned()
             } else {
                 format!("The role `{}`", role.name)
             };
-            let names = Vec::from_iter(leaders.iter().map(ToString::to_string)).join(", ");
-            let uncompared = match self.reports_of(role).progress && !self.has_equal_copies(role) {
+            let has_indexes = self.control_of(&role.nodes[0]).reports().progress;
+            let uncompared = match has_indexes && !self.are_comparable(role) {
                 true => " Its replicas are not compared, because the members of each shard are unknown.",
                 false => "",
             };
-            found.push(format!("{subject} has shards: {names} lead.{uncompared}"));
-            self.shards.lock().insert(role.name.clone(), leaders);
+            found.push(
+                self.loose_leader(role)
+                    .unwrap_or_else(|| format!("{subject} has shards: {names} lead.{uncompared}")),
+            );
         }
         found
     }
 
-    /// The leaders before the first fault, if the role has shards.
+    /// `None` for one group with one leader.
+    async fn first_leaders(&self, role: &Role) -> Option<Leaders> {
+        let stated = self.stated_shards(role);
+        let nodes = self.steady_leaders(role).await?;
+        let do_all_lead =
+            role.nodes.iter().all(|node| nodes.contains(node) || !self.processes.is_active(node));
+
+        let share_log = match stated {
+            Some(true) => false,
+            Some(false) => do_all_lead.then_some(true)?,
+            None => do_all_lead && self.do_indexes_rise_together(role, &nodes).await,
+        };
+        Some(Leaders { nodes, share_log })
+    }
+
+    /// Whether writes to one key, and so to at most one shard, take all nodes to the same higher index.
+    async fn do_indexes_rise_together(&self, role: &Role, nodes: &[NodeId]) -> bool {
+        if !self.confirms_index(role) {
+            return false;
+        }
+
+        let indexes = async || {
+            let replicas = join_all(nodes.iter().map(|node| self.replica_of(node))).await;
+            replicas.into_iter().map(|replica| Some(replica?.applied)).collect::<Option<Vec<_>>>()
+        };
+        for _ in 0..COMMON_WRITES {
+            let Some(before) = indexes().await.and_then(|all| all.into_iter().max()) else { return false };
+            if !self.write_through_any().await {
+                return false;
+            }
+
+            let end = Instant::now() + COMMON_LIMIT;
+            while !indexes()
+                .await
+                .is_some_and(|all| all.iter().all(|index| *index == all[0] && *index > before))
+            {
+                if Instant::now() > end {
+                    return false;
+                }
+                tokio::time::sleep(PERIOD).await;
+            }
+        }
+        true
+    }
+
+    /// Sentences on a role whose nodes all seem to lead, and share one log.
+    pub(crate) fn loose_leader(&self, role: &Role) -> Option<String> {
+        let of_role = if role.name.is_empty() { String::new() } else { format!(" of `{}`", role.name) };
+        let (sign, otherwise) = match self.stated_shards(role) {
+            Some(_) => ("the description says that they are one group", ""),
+            None => ("their indexes rise together", " If every node leads a shard, add `shards = true`."),
+        };
+        self.shares_log(role).then(|| {
+            format!(
+                "All nodes{of_role} seem to lead, but {sign}, so `leader` matches too much: write a string that only the leader's \
+                 response has. Their replicas are compared as one group.{otherwise}"
+            )
+        })
+    }
+
+    pub(super) fn shares_log(&self, role: &Role) -> bool {
+        self.shards.lock().get(&role.name).is_some_and(|leaders| leaders.share_log)
+    }
+
+    pub(crate) fn stated_shards(&self, role: &Role) -> Option<bool> {
+        self.control_of(role.nodes.first()?).has_shards()
+    }
+
+    /// The leaders before the first fault, as far as they are known, if faults have to treat the role as one with shards.
     pub(crate) fn shards_of(&self, role: &str) -> Option<Vec<NodeId>> {
-        self.shards.lock().get(role).cloned()
+        let found = self.shards.lock().get(role).map(|leaders| leaders.nodes.clone());
+        match self.roles.named(role).and_then(|role| self.stated_shards(role)) {
+            Some(has_shards) => has_shards.then(|| found.unwrap_or_default()),
+            None => found,
+        }
     }
 
     pub(crate) fn roles_with_shards(&self) -> Vec<String> {
-        self.shards.lock().keys().cloned().collect()
+        let names = self.roles.all().iter().map(|role| role.name.clone());
+        names.filter(|name| self.shards_of(name).is_some()).collect()
+    }
+
+    /// Records the roles that have several leaders only later, until it is aborted. A deposed leader has the time to recover.
+    pub(crate) async fn watch_for_shards(self: Arc<Self>, time_to_recover: Duration) {
+        loop {
+            tokio::time::sleep(PERIOD).await;
+
+            let activity = self.sink.activity();
+            let has_recovered = match activity.period() {
+                FaultPeriod::BeforeFaults => true,
+                FaultPeriod::Active { .. } => false,
+                FaultPeriod::Healed { since } => self.sink.now() >= since + time_to_recover.into(),
+            };
+            for role in self.roles.all().iter().filter(|role| has_recovered && self.has_several_claims(role))
+            {
+                self.look_for_shards(role).await;
+            }
+        }
+    }
+
+    /// Records it if several nodes lead steadily in a role that was guessed to be one group. Call it only outside faults and their
+    /// time to recover.
+    pub(crate) async fn look_for_shards(&self, role: &Role) {
+        let is_recorded = |caveat: &Caveat| matches!(caveat, Caveat::SeveralLeaders { nodes, .. } if nodes.iter().any(|node| role.nodes.contains(node)));
+        let is_open = || !self.sink.caveats().iter().any(is_recorded);
+
+        let is_guessed = self.stated_shards(role).is_none() && self.shards_of(&role.name).is_none();
+        if !is_guessed || !self.reports_of(role).progress || self.has_equal_copies(role) || !is_open() {
+            return;
+        }
+
+        let period = self.sink.activity().period();
+        let leaders = self.steady_leaders(role).await;
+        if let Some(nodes) = leaders.filter(|_| self.sink.activity().period() == period && is_open()) {
+            self.sink.caveat(Caveat::SeveralLeaders { time: self.sink.now(), nodes });
+        }
     }
 
     /// `None` at once if fewer than two nodes lead.
@@ -93,8 +221,13 @@ impl RunCluster {
         None
     }
 
+    /// Each shard has indexes and data of its own.
+    pub(super) fn are_comparable(&self, role: &Role) -> bool {
+        self.shards_of(&role.name).is_none() || self.has_equal_copies(role) || self.shares_log(role)
+    }
+
     /// A description has a digest only with `equal_copies`.
-    pub(super) fn has_equal_copies(&self, role: &Role) -> bool {
+    fn has_equal_copies(&self, role: &Role) -> bool {
         self.control_of(&role.nodes[0]).reports().digest
     }
 

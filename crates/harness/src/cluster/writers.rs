@@ -82,6 +82,15 @@ impl RunCluster {
         self.perform_unlinked(node, request).await
     }
 
+    pub(super) async fn write_through_any(&self) -> bool {
+        for node in self.serving.iter().filter(|node| self.processes.is_active(node)) {
+            if self.write_unlinked(node).await {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Whether a request succeeds that changes no data of the workload.
     pub(super) async fn perform_unlinked(&self, node: &NodeId, request: Request) -> bool {
         let Some(writer) = self.writer(node).await else { return false };

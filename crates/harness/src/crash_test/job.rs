@@ -29,6 +29,7 @@ use crate::plan::{CONCURRENCY_LIMIT, Plan};
 use crate::print::with_causes;
 use crate::recorder::MemoryRecorder;
 use crate::recorder::machine::Machine;
+use crate::recorder::responses::Responses;
 
 const SINK_EVENTS: usize = 1024;
 /// The random states of a recording. A new one follows, which limits what a job has to remember.
@@ -56,6 +57,8 @@ pub(super) struct Job<'a> {
     pub(super) set_up_files: SetUpFiles,
     /// What the last judgement has excused. Each judgement of a trial covers the earlier ones.
     pub(super) excused: RefCell<Vec<Incident>>,
+    /// The responses to the changes of the present recording or trial, with the times of its history.
+    pub(super) responses: RefCell<Responses>,
     /// The failures of that judgement that the trial [goes on beside](Self::goes_on_beside).
     pub(super) passed_over: RefCell<Vec<Failure>>,
     /// How long a trial waits for a bare majority, and for a start that fails like a finding.
@@ -146,6 +149,7 @@ impl<'a> Job<'a> {
             machine,
             set_up_files: SetUpFiles::default(),
             excused: RefCell::default(),
+            responses: RefCell::default(),
             passed_over: RefCell::default(),
             quick_limit: Cell::new(shared.quick_limit.get().copied().unwrap_or(Duration::MAX)),
             waits,

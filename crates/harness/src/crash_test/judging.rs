@@ -396,7 +396,7 @@ impl Job<'_> {
             pairing.finish(None),
             nodes.entries.clone(),
             nodes.events.clone(),
-            nodes.caveats.clone(),
+            [nodes.caveats.clone(), self.responses.borrow().caveats(&self.plan.secrets())].concat(),
             final_state,
         );
         observed.other_findings.extend(nodes.assertions.clone());

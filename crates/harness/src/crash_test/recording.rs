@@ -28,6 +28,7 @@ use crate::load::Load;
 use crate::load::final_reads::follower_refusals;
 use crate::load::limits::FoundLimits;
 use crate::load::old_data;
+use crate::recorder::responses::Responses;
 use crate::store::Record;
 
 /// The new files that are named for each step.
@@ -42,6 +43,7 @@ pub(super) struct Recorded {
     /// What `{state}` had at the end.
     pub(super) state: TempDir,
     pub(super) history: Vec<Event>,
+    pub(super) responses: Responses,
     pub(super) habits: Arc<Habits>,
     pub(super) steps: Vec<Step>,
     /// For each step, how many templates the busiest worker had used at its end.
@@ -149,6 +151,7 @@ impl Job<'_> {
             state,
             habits: Arc::new(Habits::of(&history[..undisturbed])),
             history,
+            responses: self.responses.borrow().clone(),
             steps,
             templates,
             opened,
@@ -247,6 +250,7 @@ impl Job<'_> {
     /// The recorded history. That of the first recording becomes the run's, with its events and logs.
     async fn take_history(&self) -> anyhow::Result<Vec<Event>> {
         let history = self.memory.take_history().await;
+        self.responses.replace(self.memory.take_responses());
 
         // Each finding gets a copy, which shows the kills and restarts before it.
         let mut lives = RunEventWriter::new(File::create(self.paths.nemesis())?);

@@ -19,6 +19,7 @@ use crate::judge::FinalState;
 use crate::judge::crash_state::Proof;
 use crate::load::stop::Stop;
 use crate::load::{Load, Session};
+use crate::recorder::responses::Responses;
 
 /// The writes between the two starts.
 const WRITES: u32 = 6;
@@ -48,6 +49,7 @@ pub(super) struct Requests<'a> {
 #[derive(Clone)]
 pub(super) struct Position {
     history: Vec<Event>,
+    responses: Responses,
     time: Nanos,
     used: u64,
     habits: Arc<Habits>,
@@ -63,6 +65,7 @@ impl Position {
 
         Self {
             history: cut_history::until(&recorded.history, cut, is_message_queue),
+            responses: recorded.responses.before(cut),
             time: cut + pause,
             used: recorded.templates_at(cut),
             habits: recorded.habits.clone(),
@@ -75,7 +78,9 @@ impl<'a> Requests<'a> {
     pub(super) async fn after(job: &'a Job<'a>, position: Position, mode: Mode) -> Self {
         job.memory.clear().await;
 
-        let Position { history, time, used, habits, refusals } = position;
+        let Position { history, responses, time, used, habits, refusals } = position;
+        job.responses.replace(responses);
+
         let recorder = &job.memory.recorder;
         Self {
             job,
@@ -95,6 +100,7 @@ impl<'a> Requests<'a> {
         let time = self.period.shift(self.job.memory.recorder.clock.now());
         Position {
             history: self.history.clone(),
+            responses: self.job.responses.borrow().clone(),
             time,
             used: self.used,
             habits: self.habits.clone(),
@@ -118,6 +124,10 @@ impl<'a> Requests<'a> {
             event.intended = None;
             self.history.push(event);
         }
+        self.job
+            .responses
+            .borrow_mut()
+            .append(self.job.memory.take_responses(), |time| self.period.shift(time));
     }
 
     async fn session(&mut self, node: NodeId) -> Session {

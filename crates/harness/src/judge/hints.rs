@@ -97,30 +97,6 @@ pub(super) fn mark_early_reads(findings: &mut [Finding], operations: &Operations
     }
 }
 
-/// Quotes the first response in a proof that differs from the usual one. The table of the client may have misunderstood it.
-pub(super) fn add_unusual_responses(findings: &mut [Finding], operations: &Operations, caveats: &[Caveat]) {
-    let mut responses = HashMap::new();
-    for caveat in caveats {
-        if let Caveat::UnusualResponse { response, operations } = caveat {
-            responses.extend(operations.iter().map(|operation| (*operation, response)));
-        }
-    }
-
-    for anomaly in findings.iter_mut().flat_map(|finding| &mut finding.anomalies) {
-        let mut proof = anomaly.operations.iter().filter_map(|index| operations.position_of(*index));
-        let unusual = proof.find_map(|at| {
-            let operation = operations.get(at);
-            Some((operation.index, responses.get(&(operation.process, operation.call))?))
-        });
-        if let Some((index, response)) = unusual {
-            anomaly.explanation += &format!(
-                " #{index} counts as `ok`, but got an unusual response, such as {response}. If that is a refusal, name it in \
-                 `fail` or `info` of the client's table."
-            );
-        }
-    }
-}
-
 /// Says of an outage that violates a limit how much of it was TCP waiting to send again.
 pub(super) fn add_retransmissions(
     findings: &mut [Finding],
@@ -142,7 +118,7 @@ pub(super) fn add_retransmissions(
 
 #[cfg(test)]
 mod tests {
-    use history::{Nanos, NodeId, Operation, Process};
+    use history::{NodeId, Operation};
     use serde_json::{Value, json};
 
     use super::*;
@@ -180,25 +156,6 @@ mod tests {
         assert!(remark("stale read", 2, |_| 1).contains("by design"));
         assert_eq!(remark("stale read", 1, |_| 1), "");
         assert_eq!(remark(LOST_WRITE, 2, |_| 1), "");
-    }
-
-    #[test]
-    fn proof_quotes_an_unusual_response_only_of_its_own_operations() {
-        let operation = |index| Operation { index, call: Nanos(index), ..Operation::default() };
-        let operations: Operations = (0..3).map(operation).collect();
-        let caveat = Caveat::UnusualResponse {
-            response: "`200 later`".into(),
-            operations: vec![(Process(0), Nanos(1))],
-        };
-
-        let anomalies =
-            [vec![1, 2], vec![0, 2]].map(|operations| Anomaly { operations, ..Anomaly::default() });
-        let mut findings = [Finding::new("linearizable", 3, anomalies.into(), None)];
-        add_unusual_responses(&mut findings, &operations, &[caveat]);
-
-        let [with, without] = &findings[0].anomalies[..] else { panic!("both stay") };
-        assert!(with.explanation.contains("#1 counts as `ok`") && with.explanation.contains("`200 later`"));
-        assert_eq!(without.explanation, "");
     }
 
     #[test]

@@ -25,8 +25,8 @@ use workloads::{Promised, Run, Variation, Workload};
 use super::criterion::Criterion;
 use super::requirements::{self, Facts};
 use super::{
-    RunVerdict, commands, hints, journal, losses, omissions, recorded_claim, recorded_workload, roles,
-    shortage, typed_options, varied,
+    RunVerdict, acknowledgements, commands, hints, journal, losses, omissions, recorded_claim,
+    recorded_workload, roles, shortage, typed_options, varied,
 };
 use crate::availability::Limits;
 use crate::files;
@@ -229,7 +229,8 @@ impl Judge {
     pub(crate) fn judge(&self, observed: &Observed, budget: &Budget) -> RunVerdict {
         let Observed { history, entries, events, .. } = observed;
         let run = Run { history, events, promised: self.load.as_ref().and_then(|load| load.promised) };
-        let (findings, error) = self.findings(observed, &run, budget);
+        let mut seen = observed.seen.clone();
+        let (findings, error) = self.findings(observed, &run, budget, &mut seen);
         let other_findings = self.made(observed.other_findings.clone());
 
         let all_findings = [&findings[..], &other_findings].concat();
@@ -250,7 +251,7 @@ impl Judge {
             findings,
             other_findings,
             error,
-            seen: observed.seen.clone(),
+            seen,
             circumstances: Vec::from_iter(unsteadiness),
             requirements: self.load.as_ref().map_or(&[], |load| &load.requirements),
             assessment,
@@ -327,11 +328,13 @@ impl Judge {
     }
 
     /// The results of all checks of the history that have worked, and the error of the workload's check if that has not.
+    /// `doubts` gets the anomalies that are taken out of them.
     fn findings(
         &self,
         observed: &Observed,
         run: &Run<'_>,
         budget: &Budget,
+        doubts: &mut Vec<Seen>,
     ) -> (Vec<Finding>, Option<CheckError>) {
         let operations = &run.history.operations;
         let availability = || run.availability(&self.workload.own_readers(), budget).unwrap_or_default();
@@ -353,6 +356,9 @@ impl Judge {
             Err(error) => return (Vec::new(), Some(error)),
         };
 
+        let check = |history: &History| self.criterion.check(&Run { history, ..*run }, budget).ok();
+        doubts.extend(acknowledgements::recheck(&mut findings, run.history, &observed.caveats, &check));
+
         if let Some(since) = observed.shortage {
             let (history, events) = shortage::before(run.history, run.events, since);
             let earlier = Run { history: &history, events: &events, promised: run.promised };
@@ -371,7 +377,6 @@ impl Judge {
             varied::describe(&mut findings, operations, data);
         }
         hints::add_retransmissions(&mut findings, run, self.limits(), &observed.caveats);
-        hints::add_unusual_responses(&mut findings, &run.history.operations, &observed.caveats);
         super::command_end::name_tests(&mut findings, &observed.seen, operations);
         findings.extend(unreadable_reads(operations));
         findings.extend(self.bytes(observed, budget));

@@ -16,6 +16,7 @@ use workloads::outcome::is_silence;
 use workloads::template::Observed;
 use workloads::{Completion, Invocation, Request, Template};
 
+use super::absent_keys::AbsentKeys;
 use super::stop::Stop;
 use super::{Load, Session, join};
 use crate::cluster::{OWN_KEY, RunCluster};
@@ -139,6 +140,7 @@ pub(crate) fn only_readable_keys(operations: &Operations) -> Option<BTreeSet<Str
 #[derive(Clone)]
 pub(crate) struct FinalReads {
     pub(crate) templates: Arc<Vec<Template>>,
+    pub(crate) absent_keys: Arc<AbsentKeys>,
     /// The result of [`follower_refusals`].
     pub(crate) refusals: Vec<String>,
     /// A system that has not recovered has had its time, so its reads are not repeated.
@@ -177,8 +179,25 @@ impl FinalReads {
             !self.has_recovered || self.is_refusal(error) && is_one_complete.load(Ordering::Relaxed)
         };
 
-        let is_complete = session.one_by_one(&self.templates, &self.stop, true, gives_up).await;
+        // These come first, because the last read through a node shows whether all were answered.
+        let is_complete = self.read_absent_keys(&mut session, gives_up).await
+            && session.one_by_one(&self.templates, &self.stop, true, gives_up).await;
         is_one_complete.fetch_or(is_complete, Ordering::Relaxed);
         (is_complete || is_follower.into_inner()).then(|| session.node().clone())
+    }
+
+    /// Whether each read has succeeded, or got the usual error of such a key.
+    async fn read_absent_keys(&self, session: &mut Session, gives_up: impl Fn(&str) -> bool) -> bool {
+        for read in self.absent_keys.reads() {
+            let is_usual = AtomicBool::new(false);
+            let ends = |error: &str| {
+                is_usual.store(self.absent_keys.is_usual(error), Ordering::Relaxed);
+                is_usual.load(Ordering::Relaxed) || gives_up(error)
+            };
+            if !session.one_by_one(&[read], &self.stop, true, ends).await && !is_usual.into_inner() {
+                return false;
+            }
+        }
+        true
     }
 }

@@ -152,7 +152,6 @@ fn load(dir: &Path, clients: u32, rate: f64, time: Duration) -> anyhow::Result<(
         keepers: 0,
         progress: Default::default(),
         answers: Answers::default(),
-        responses: super::Responses::default(),
         served: None,
         probed_numbers: 0.into(),
         key_room: usize::MAX,

@@ -153,10 +153,13 @@ impl Session {
                 load.recorder.client(recorded(clock.now(), None, self.asked.clone(), completed)).await;
                 self.leader_hint = client.leader_hint().filter(|_| !completion.is_ok());
 
-                if let Completion::Ok(result) = &completion
-                    && let Some(response) = client.response().filter(|_| !invocation.is_read())
-                {
-                    load.responses.add(invocation.function(), result, response, (process, began));
+                if completion.is_ok() && !invocation.is_read() {
+                    load.recorder.responses.lock().add(
+                        invocation.function(),
+                        process,
+                        began,
+                        client.response(),
+                    );
                 }
 
                 // After an error the client may be in any state.

@@ -164,6 +164,8 @@ impl Run<'_> {
         watchers.abort_all();
         drop(judging);
 
+        let forms = self.recorder.responses.lock().caveats(&self.plan.secrets());
+        forms.into_iter().for_each(|form| self.sink.caveat(form));
         self.report_data();
         self.report_retransmissions();
         self.record_message_counts().await;
@@ -196,7 +198,6 @@ impl Run<'_> {
         let ended = self.apply_load(&load, &reach, &roles_with_sites, ends, &baseline, stalls).await?;
         let used = self.heal(ended, &reach, &load, &baseline, stalls).await;
         scenario_client.close().await;
-        load.responses.unusual(&self.plan.secrets()).into_iter().for_each(|one| self.sink.caveat(one));
         load.open_watches.caveat().into_iter().for_each(|one| self.sink.caveat(one));
         let used = AtomicU64::new(used?);
         if self.stop.has(Reason::Broken) {
@@ -539,6 +540,7 @@ impl Run<'_> {
         ));
         watchers.spawn(cluster.processes.clone().watch_servers(self.sink.clone()));
         watchers.spawn(cluster.clone().watch_leader(self.sink.clone()));
+        watchers.spawn(cluster.clone().watch_for_shards(self.plan.recovery_limit()));
         watchers.spawn(nemesis::restart_failed_nodes(cluster.clone(), self.sink.clone()));
         watchers
     }

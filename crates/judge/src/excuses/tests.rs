@@ -249,6 +249,8 @@ fn sides(row: &Row, sign: Sign) -> Vec<Run> {
         }
         Fact::DamagedData
         | Fact::AfterTracedEnd
+        | Fact::UnusualResponse
+        | Fact::SeveralLeaders
         | Fact::PidTaken
         | Fact::AllowedTornWrite
         | Fact::BareMajority

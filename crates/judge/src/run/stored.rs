@@ -40,6 +40,7 @@ pub fn read_record<T: DeserializeOwned>(run: &RunPaths) -> Result<T, ReadError> 
         record::convert(&mut file, &events(run));
     }
     if file["schema"] == 2 {
+        record::convert_responses(&mut file);
         exits::convert(&mut file);
     }
     typed(&path, file)

@@ -101,7 +101,13 @@ pub(super) struct Response<'a> {
 }
 
 impl Response<'_> {
+    #[cfg(test)]
     pub(super) fn completion(&self) -> Completion {
+        self.outcome().0
+    }
+
+    /// Its completion, and whether nothing but the status makes that a success.
+    pub(super) fn outcome(&self) -> (Completion, bool) {
         let Self { function, answer, .. } = self;
         let is_read = function.is_read();
 
@@ -110,7 +116,7 @@ impl Response<'_> {
             self.table.ambiguous.add(function.name, format!("{result} and {error}"), &answer.text());
         }
 
-        match rule.meaning() {
+        let completion = match rule.meaning() {
             Meaning::Mismatch => Completion::Ok(false.into()),
             Meaning::Absent => Completion::Ok(Value::Null),
             Meaning::Info if !is_read => Completion::Info(answer.rejected().to_string()),
@@ -119,7 +125,8 @@ impl Response<'_> {
             Meaning::Ok => {
                 self.result().map_or_else(|exchange| completion(is_read, exchange), Completion::Ok)
             }
-        }
+        };
+        (completion, matches!(rule, Rule::Status(Meaning::Ok, _)) && self.place().is_none())
     }
 
     /// The reason for its completion, for people.

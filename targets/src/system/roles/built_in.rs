@@ -145,6 +145,10 @@ impl Control for PartControl {
         self.of_operations().offers_transfer()
     }
 
+    fn has_shards(&self) -> Option<bool> {
+        self.described.has_shards().or_else(|| self.of_status().has_shards())
+    }
+
     fn terms(&self) -> Option<Terms> {
         self.described.terms()
     }

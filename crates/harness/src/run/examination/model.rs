@@ -309,6 +309,8 @@ impl ExaminedSystem for Model {
         Some((leader, replica))
     }
 
+    async fn look_for_shards(&self, _: &ExaminedRole) {}
+
     async fn replica(&self, node: &NodeId) -> Option<Replica> {
         Some(Replica { digest: String::new(), ..self.digest(node).await?.ok()? })
     }

@@ -216,6 +216,7 @@ impl<S: ExaminedSystem> Examination<'_, S> {
         let seconds = wait.total().as_secs();
         let detail = match (expired, unchanged.zip(last)) {
             (Expired::Stuck, Some((first, last))) => {
+                self.system.look_for_shards(role).await;
                 let reports = Observation::Replicas(vec![leading.clone(), first, last]);
                 self.fail(Question::CaughtUp, node, reports).await;
                 return true;

@@ -85,6 +85,9 @@ pub(in crate::run) trait ExaminedSystem {
     /// The replica of the leader before a write that was acknowledged while it led.
     async fn leading_replica(&self, role: &ExaminedRole) -> Option<(NodeId, Replica)>;
 
+    /// Records it if several nodes of the role lead steadily. Call it only after the time to recover.
+    async fn look_for_shards(&self, role: &ExaminedRole);
+
     /// What the status of a node says.
     async fn replica(&self, node: &NodeId) -> Option<Replica>;
 

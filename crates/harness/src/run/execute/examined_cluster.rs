@@ -362,6 +362,10 @@ impl ExaminedSystem for ExaminedCluster<'_> {
         Box::pin(self.cluster.leading_replica(self.role(role))).await
     }
 
+    async fn look_for_shards(&self, role: &ExaminedRole) {
+        Box::pin(self.cluster.look_for_shards(self.role(role))).await;
+    }
+
     async fn replica(&self, node: &NodeId) -> Option<Replica> {
         self.cluster.replica_of(node).await
     }

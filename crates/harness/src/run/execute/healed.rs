@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use history::{Caveat, NodeId, RunPhase, read_history};
+use history::{Caveat, NodeId, RunPhase, read_history, read_run_events};
 use judge::requirement::Step;
 use machine::starvation;
 use machine::wait::{Deadline, until};
 use tokio::task::block_in_place;
-use workloads::{Feature, Invocation, Request, Template, Variation, durability};
+use workloads::{Feature, Template, Variation, durability};
 
 use super::Run;
+use crate::load::absent_keys::{AbsentKeys, key_of};
 use crate::load::commands::CommandLoad;
 use crate::load::final_reads::{FinalReads, only_readable_keys};
 use crate::load::stop::Reason;
@@ -95,7 +96,7 @@ impl Run<'_> {
         let stop = self.stop.clone();
 
         self.recorder.phase(RunPhase::FinalReads).await;
-        let mut templates = self.final_templates(load, used).await?;
+        let (mut templates, absent_keys) = self.final_templates(load, used).await?;
 
         // Followers may serve reads and refuse changes. So the changes of parts come first, and need only one node.
         let is_change =
@@ -115,7 +116,8 @@ impl Run<'_> {
         let has_late_messages =
             cluster.target.properties().has_late_messages && properties.native == Some(Feature::Logs);
         let reads = async {
-            let reads = FinalReads { templates, refusals, has_recovered, stop };
+            let reads =
+                FinalReads { templates, absent_keys: Arc::new(absent_keys), refusals, has_recovered, stop };
             let names = Vec::from_iter(nodes.iter().map(|(_, node)| node.clone()));
             if properties.reads_back {
                 let settle = self.plan.settle().unwrap_or(limit);
@@ -183,7 +185,7 @@ impl Run<'_> {
         if self.cluster.links.has_used_services() { Vec::new() } else { load.workload.early_templates(used) }
     }
 
-    async fn final_templates(&self, load: &Load, used: u64) -> anyhow::Result<Vec<Template>> {
+    async fn final_templates(&self, load: &Load, used: u64) -> anyhow::Result<(Vec<Template>, AbsentKeys)> {
         let mut templates = [
             load.workload.final_templates(used),
             load.shape.final_templates(),
@@ -194,21 +196,25 @@ impl Run<'_> {
             templates.extend(load.workload.old_data_templates());
         }
 
-        let skips_keys = !self.plan.options.vary.is_empty() || self.plan.upgrades_once();
-        if !skips_keys || !self.plan.target.properties().clients.lacks_absent {
-            return Ok(templates);
+        if templates.iter().all(|template| key_of(template).is_none()) {
+            return Ok((templates, AbsentKeys::default()));
         }
-
-        // Such a load leaves keys of the workload unwritten, and reading these may be an error.
         self.recorder.flush().await;
         let (history, _) = block_in_place(|| read_history(&self.paths.history_plain()))?;
-        if let Some(readable) = only_readable_keys(&history.operations) {
-            templates.retain(|template| match template {
-                Template::Known(Invocation::Request(Request::Read { key })) => readable.contains(key),
-                _ => true,
-            });
+
+        // Such a load leaves many keys of the workload unwritten, and may not have read one of them before a fault.
+        let skips_keys = !self.plan.options.vary.is_empty() || self.plan.upgrades_once();
+        if skips_keys
+            && self.plan.target.properties().clients.lacks_absent
+            && let Some(readable) = only_readable_keys(&history.operations)
+        {
+            templates.retain(|template| key_of(template).is_none_or(|key| readable.contains(key)));
         }
-        Ok(templates)
+
+        let (events, _) = block_in_place(|| read_run_events(&self.paths.nemesis()))?;
+        let first_fault = checker::events::fault_events(&events).map(|fault| fault.time).min();
+        let absent_keys = AbsentKeys::take(&mut templates, &history.operations, first_fault);
+        Ok((templates, absent_keys))
     }
 
     /// Reads the kept keys, and those of `--vary many-keys`.
@@ -243,7 +249,10 @@ impl Run<'_> {
     ) -> anyhow::Result<Vec<Session>> {
         let Some(time) = self.plan.settle().filter(|time| !time.is_zero()) else { return Ok(sessions) };
 
-        let reads = FinalReads { templates: Arc::new(self.early_templates(load, used)), ..reads.clone() };
+        let mut templates = self.early_templates(load, used);
+        reads.absent_keys.remove_from(&mut templates);
+        let reads =
+            FinalReads { templates: Arc::new(templates), absent_keys: Arc::default(), ..reads.clone() };
 
         let history = self.paths.history_plain();
         let (sessions, backlog) = settle::wait(load, &history, time, reads, sessions, self.progress).await?;

@@ -1,6 +1,6 @@
-//! `run.json` of format 1.
+//! `run.json` of format 1, and the caveats that later releases do not write.
 
-use history::{RunEvent, Topic};
+use history::{Caveat, RunEvent, Topic};
 use serde_json::{Value, json};
 
 use super::full_disk;
@@ -25,6 +25,19 @@ pub(super) fn convert(record: &mut Value, events: &[RunEvent]) {
 
     if let Some(caveat) = full_disk::caveat(events) {
         record["caveats"] = [list(&record["caveats"]), &[json!(caveat)]].concat().into();
+    }
+}
+
+/// An `unusual-response` was only quoted. It lacks the usual response, without which its changes cannot be judged.
+pub(super) fn convert_responses(record: &mut Value) {
+    let caveats = record.get_mut("caveats").and_then(Value::as_array_mut).into_iter().flatten();
+    for caveat in caveats.filter(|caveat| caveat["kind"] == "unusual-response") {
+        let detail = format!(
+            "Some changes count as `ok`, but got an unusual response, such as {}. If that is a refusal, name it in `fail` or \
+             `info` of the client's table.",
+            caveat["response"].as_str().unwrap_or_default()
+        );
+        *caveat = json!(Caveat::LossHint { detail });
     }
 }
 
