@@ -256,7 +256,13 @@ fn all(Args { what, how, replace, .. }: &Args) -> anyhow::Result<u8> {
         Some(shard) => place(&new).join(format!("{SHARD}{}", shard.number)),
         None => place(&new),
     });
-    let stored = CampaignPlan::read(&folder.join("plan.jsonl")).ok();
+
+    // A night that is still running changes the record between the starts of two shards, so a later one takes the plan of the first.
+    let mut folders = vec![folder.clone()];
+    if how.shard.is_some() && how.out.is_none() {
+        folders.extend(campaign::with_shards(&[place(&new)]));
+    }
+    let stored = folders.iter().find_map(|folder| CampaignPlan::read(&folder.join("plan.jsonl")).ok());
     let continues = |old: &CampaignPlan| {
         old.header.id == new.header.id && (!replace || Directory::is_unfinished(&folder))
     };
@@ -488,16 +494,7 @@ fn with_previous(
     what: &PlanOptions,
     budget: Option<Duration>,
 ) -> anyhow::Result<CampaignPlan> {
-    let found = match &what.previous {
-        // The first campaign of a job has none yet.
-        Some(path) if !path.exists() => {
-            eprintln!("{:>12} there is no earlier campaign: {} does not exist", "note:", path.display());
-            None
-        }
-        Some(path) => Some(path.clone()),
-        None => campaign::newest_summary(&place(&CampaignPlan::new(&inputs))),
-    };
-    let previous = found.as_deref().map(campaign::read_summary).transpose()?;
+    let previous = campaign::previous(what.previous.as_deref(), &place(&CampaignPlan::new(&inputs)))?;
     if let Some(previous) = &previous {
         add_previous(&mut inputs, previous);
     }

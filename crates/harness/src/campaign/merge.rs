@@ -133,20 +133,6 @@ pub fn read_summary(path: &Path) -> anyhow::Result<Summary> {
     stored::read_summary(&file).map_err(|error| usage(format!("{error}; is it the summary of a campaign?")))
 }
 
-/// The newest summary of another campaign of the same name beside `own`, whose name ends with a date and an id.
-pub fn newest_summary(own: &Path) -> Option<PathBuf> {
-    const SUFFIX: usize = "-2026-12-31-01234567".len();
-    let name = |path: &Path| {
-        let name = path.file_name()?.to_str()?;
-        Some(name.get(..name.len().checked_sub(SUFFIX)?)?.to_owned())
-    };
-    let others =
-        files::entries(own.parent()?).into_iter().filter(|path| path != own && name(path) == name(own));
-    let summaries = others.map(|path| path.join("summary.json"));
-    let dated = summaries.filter_map(|path| Some((files::modified(&path)?, path)));
-    dated.max().map(|(_, path)| path)
-}
-
 /// `summary.json`. The answer follows from the rest, so only other programs read it.
 #[derive(Serialize)]
 struct StoredSummary<'a> {

@@ -50,8 +50,7 @@ pub use self::directory::{Directory, SHARD, results};
 pub use self::explore::{Length, plan as plan_exploration};
 pub use self::jobs::Jobs;
 pub use self::merge::{
-    newest_summary, print as print_summary, read_summary, summary as merged_summary, with_shards,
-    write as write_summary,
+    print as print_summary, read_summary, summary as merged_summary, with_shards, write as write_summary,
 };
 pub use self::plan::{CampaignPlan, Inputs, add_previous, today};
 pub use self::previous::previous;
