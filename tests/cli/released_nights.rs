@@ -204,7 +204,10 @@ fn shortened_name_holds_in_its_stored_night_and_in_no_later_one() {
         return;
     }
 
-    dir.write("campaign.toml", &dir.read("campaign.toml").replace("nemesis =", "faults ="));
+    dir.write(
+        "campaign.toml",
+        &dir.read("campaign.toml").replace("nemesis =", "faults =").replace("exact = true, ", ""),
+    );
     assert_has(&dir.run(1, next), &["the journal is damaged (known)"]);
 
     let next = summary(&dir, "next");

@@ -18,7 +18,7 @@ use serde::{Deserialize, Deserializer};
 use targets::access::AddressList;
 use targets::misplaced::{keys_in_tables, keys_of};
 use toml::Value;
-use toml::de::{DeTable, DeValue};
+use toml::de::DeTable;
 use toml::value::Datetime;
 
 use crate::exit::usage;
@@ -164,12 +164,11 @@ impl Campaign {
         let wrong = |why: &dyn Display| usage(format!("{}: {why}", path.display()));
         let text = files::read_input(path, internal::files::TEXT_LIMIT_MIB)?;
 
-        let mut file = DeTable::parse(&text).map_err(|error| wrong(&error))?;
+        let file = DeTable::parse(&text).map_err(|error| wrong(&error))?;
         if let Some(start) = key_in_list(file.get_ref(), "cells", "nemesis") {
             let line = line_at(&text, start);
             return Err(usage(format!("{}:{line}: unknown key `nemesis`; write `faults`", path.display())));
         }
-        drop_exact(file.get_mut());
 
         let campaign = Self::deserialize(toml::de::Deserializer::from(file)).map_err(|mut error| {
             error.set_input(Some(&text));
@@ -199,16 +198,6 @@ impl Campaign {
 fn key_in_list(file: &DeTable<'_>, list: &str, key: &str) -> Option<usize> {
     let tables = file.get(list)?.get_ref().as_array()?.iter().filter_map(|item| item.get_ref().as_table());
     tables.filter_map(|table| table.get_key_value(key)).map(|(key, _)| key.span().start).next()
-}
-
-/// A name matches only itself, so `exact` in a known entry has no effect. Users have copied it from pages, so it is no error.
-fn drop_exact(file: &mut DeTable<'_>) {
-    let Some(DeValue::Array(entries)) = file.get_mut("known").map(toml::Spanned::get_mut) else { return };
-    for entry in entries.iter_mut() {
-        if let DeValue::Table(keys) = entry.get_mut() {
-            keys.remove("exact");
-        }
-    }
 }
 
 fn line_at(text: &str, position: usize) -> usize {
@@ -360,17 +349,11 @@ mod tests {
     }
 
     #[test]
-    fn key_exact_has_no_effect() {
-        let known = |more: &str| {
-            let entry = "issue = 'a'\ncell = 'b'\nkind = 'crash'\nname = 'c'\nuntil = 2027-03-01";
-            read(&format!("[[cells]]\n[[known]]\n{entry}\n{more}")).map(|campaign| campaign.known)
-        };
+    fn unknown_key_of_a_known_entry_is_refused_with_its_line() {
+        let entry = "issue = 'a'\ncell = 'b'\nkind = 'crash'\nname = 'c'\nuntil = 2027-03-01";
+        let error = read(&format!("[[cells]]\n[[known]]\n{entry}\nexact = true")).unwrap_err().to_string();
 
-        assert_eq!(known("exact = true").unwrap(), known("").unwrap());
-        assert_eq!(known("exact = false").unwrap(), known("").unwrap());
-
-        let error = known("exakt = true").unwrap_err().to_string();
-        assert!(error.contains("line 8") && !error.contains("`exact`"), "{error}");
+        assert!(error.contains("line 8") && error.contains("unknown field `exact`"), "{error}");
     }
 
     #[test]
