@@ -9,7 +9,7 @@ use history::{RunEvent, RunPaths};
 use rustix::fs::{Mode, OFlags};
 use rustix::process::Signal;
 
-use crate::common::{Folder, Running, signal, wait_for};
+use crate::common::{Folder, Running, ended, has, output_of, signal, wait_for};
 
 fn start(dir: &Folder, more: &str) -> Running {
     Running(dir.command(&format!("run --nodes 1 --faults none --time-limit 10m {more}")).spawn().unwrap())
@@ -97,4 +97,47 @@ fn second_interrupt_ends_a_run_during_its_check() {
         run.0.try_wait().unwrap()
     });
     assert_eq!(status.code(), Some(130));
+}
+
+#[test]
+#[ignore = "part of `cargo xtask ci`"]
+fn long_search_for_sites_is_shown_takes_no_load_and_ends_at_an_interrupt() {
+    if !has("clock") {
+        return;
+    }
+    let dir = Folder::new();
+    let command = |fault: &str| {
+        let mut command = dir.command(&format!("run --nodes 1 --faults {fault} --time-limit 2s --extend 0"));
+        command.env("XDG_CACHE_HOME", dir.join("cache"));
+        command
+    };
+
+    // With a pipe in place of the cached list, a search lasts until the test writes that list.
+    ended(5, &output_of(&mut command("kill@code:0x0")));
+    let entry = fs::read_dir(dir.join("cache/shakedown/sites")).unwrap().next().unwrap().unwrap().path();
+    let list = fs::read(&entry).unwrap();
+    fs::remove_file(&entry).unwrap();
+    rustix::fs::mkfifoat(rustix::fs::CWD, &entry, Mode::RWXU).unwrap();
+
+    let searching = || {
+        let mut run = Running(command("hold@code").spawn().unwrap());
+        let mut lines = BufReader::new(run.0.stderr.as_mut().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().contains("for sites; the load begins after that")));
+        run
+    };
+    assert_eq!(interrupted(searching()), Some(3));
+
+    // So short a load may cover too little, so its exit code does not matter.
+    let mut run = searching();
+    fs::write(&entry, list).unwrap();
+    wait_for("the end", || run.0.try_wait().unwrap());
+
+    let start_of = |phase: &str| {
+        dir.events().into_iter().find_map(|event| match event {
+            RunEvent::Phase { time, name } if name == phase => Some(time),
+            _ => None,
+        })
+    };
+    let load = start_of("load").unwrap()..start_of("heal").unwrap();
+    assert!(dir.history().operations.iter().any(|operation| load.contains(&operation.call)));
 }
