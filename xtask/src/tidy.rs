@@ -47,7 +47,6 @@ const LAYERS: [(&str, &[&str]); 17] = [
             "judge",
             "workloads",
             "targets",
-            "sites",
             "machine",
             "nemesis",
             "campaign",

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::Context;
-use sites::digest;
+use internal::digest;
 
 /// The SHA-256 of a file, in hexadecimal digits; of a folder that of the names and digests of its files.
 pub(crate) fn of_file(path: &Path) -> anyhow::Result<String> {

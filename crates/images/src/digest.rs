@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use aws_lc_rs::digest::{Context, SHA256};
+use internal::digest::{self, Hasher};
 
 use crate::ImageError;
 use crate::error::Result;
@@ -15,17 +15,11 @@ pub(crate) struct Digest(String);
 
 impl Digest {
     pub(crate) fn of(bytes: impl AsRef<[u8]>) -> Self {
-        let mut hash = Self::begin();
-        hash.update(bytes.as_ref());
-        Self::finish(hash)
+        Self(digest::of_bytes([bytes.as_ref()]))
     }
 
-    pub(crate) fn begin() -> Context {
-        Context::new(&SHA256)
-    }
-
-    pub(crate) fn finish(hash: Context) -> Self {
-        Self(hash.finish().as_ref().iter().map(|byte| format!("{byte:02x}")).collect())
+    pub(crate) fn finish(hash: Hasher) -> Self {
+        Self(hash.finish())
     }
 
     /// Reads `sha256:HEX`.

@@ -5,6 +5,7 @@
 
 pub mod cluster;
 pub mod crash;
+pub mod digest;
 pub mod duration;
 pub mod executables;
 pub mod exit_status;

@@ -9,9 +9,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use internal::digest;
 use internal::lists::Order;
 
-use crate::{Sites, digest};
+use crate::Sites;
 
 /// Raise this with each change of the stored types, and of the rules that choose or name sites.
 const FORMAT: u32 = 3;

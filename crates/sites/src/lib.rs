@@ -9,7 +9,6 @@
 mod c;
 mod cache;
 mod decode;
-pub mod digest;
 mod elf;
 mod go;
 mod interpreters;
@@ -27,6 +26,7 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
+use internal::digest;
 use memmap2::Mmap;
 use serde::{Deserialize, Serialize};
 

@@ -77,14 +77,14 @@ fn decompress(archive: &Archive, layers: &[Layer], limit_mib: u64, output: &Sync
 /// Replaces the end of a layer with an error if its digest is wrong.
 fn verify(layers: &[Layer], input: &Receiver<Chunk>, output: &SyncSender<Chunk>) {
     let mut layers = layers.iter();
-    let mut hash = Digest::begin();
+    let mut hash = internal::digest::Hasher::default();
 
     for chunk in input {
         let chunk = chunk.and_then(|bytes| {
             hash.update(&bytes);
             if bytes.is_empty() {
                 let layer = layers.next().expect("invariant: each layer has one end");
-                layer.diff_id.verify(&Digest::finish(std::mem::replace(&mut hash, Digest::begin())))?;
+                layer.diff_id.verify(&Digest::finish(std::mem::take(&mut hash)))?;
             }
             Ok(bytes)
         });

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use checker::RunOutcome;
 use checker::raft_trace::SITUATIONS;
 use internal::lists::distinct;
-use sha2::{Digest, Sha256};
 
 use super::effort::DIRECTED;
 use super::{Effort, Score, Scored, Server, cpu_seconds, most};
@@ -282,7 +281,8 @@ fn rounded_median(values: impl Iterator<Item = f64>) -> String {
 
 /// Whether a mutant is not looked at when schedules and workloads are improved: every third one.
 fn is_held_out(bug: &Server) -> bool {
-    bug.target.is_none() && Sha256::digest(bug.name())[0].is_multiple_of(3)
+    let digest = internal::digest::of_bytes([bug.name().as_bytes()]);
+    bug.target.is_none() && u8::from_str_radix(&digest[..2], 16).is_ok_and(|byte| byte.is_multiple_of(3))
 }
 
 #[cfg(test)]

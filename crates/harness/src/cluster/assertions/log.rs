@@ -13,7 +13,6 @@ use internal::text::{grouped, quoted, shortened};
 use machine::EventSink;
 use parking_lot::Mutex;
 use serde::Serialize;
-use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 
 use super::line::{self, Assertion, Message};
@@ -28,7 +27,7 @@ const MOST_REPORTERS: usize = 5;
 /// The limit of ids, messages and places.
 const TEXT_CHARS: usize = 300;
 const DETAILS_CHARS: usize = 2000;
-const ID_DIGEST_BYTES: usize = 8;
+const ID_DIGEST_DIGITS: usize = 16;
 
 pub(super) struct Log {
     sink: EventSink,
@@ -184,8 +183,7 @@ impl Log {
             return id;
         }
 
-        let digest = Sha256::digest(&id);
-        let digits = String::from_iter(digest[..ID_DIGEST_BYTES].iter().map(|byte| format!("{byte:02x}")));
+        let digits = &internal::digest::of_bytes([id.as_bytes()])[..ID_DIGEST_DIGITS];
         format!("{} {digits}", shortened(&id, TEXT_CHARS))
     }
 

@@ -1,6 +1,4 @@
-//! SHA-256 of files. A run needs that of a program twice: to name the tested build, and to find its sites.
-//!
-//! Without SHA instructions in the processor, `aws_lc_rs` is much faster than `sha2`.
+//! SHA-256, in hexadecimal digits.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -10,7 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use aws_lc_rs::digest::{Context, SHA256};
+use sha2::{Digest, Sha256};
 
 /// A smaller file could change twice within the resolution of its times.
 const LARGE_BYTES: u64 = 16 << 20;
@@ -20,7 +18,22 @@ const CHUNK_BYTES: usize = 1 << 16;
 type Known = BTreeMap<(u64, u64, i64, i64), String>;
 static KNOWN: Mutex<Known> = Mutex::new(BTreeMap::new());
 
-/// In hexadecimal digits. A large file is read only once while it is unchanged.
+/// The digest of bytes that arrive in parts.
+#[derive(Default)]
+pub struct Hasher(Sha256);
+
+impl Hasher {
+    pub fn update(&mut self, bytes: &[u8]) {
+        self.0.update(bytes);
+    }
+
+    pub fn finish(self) -> String {
+        self.0.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
+    }
+}
+
+/// A large file is read only once while it is unchanged. A run needs the digest of a program twice: to name the tested build, and
+/// to find its sites.
 pub fn of_file(path: &Path) -> io::Result<String> {
     let file = File::open(path)?;
     let about = file.metadata()?;
@@ -36,22 +49,17 @@ pub fn of_file(path: &Path) -> io::Result<String> {
 }
 
 fn compute(mut file: File) -> io::Result<String> {
-    let mut hash = Context::new(&SHA256);
+    let mut hash = Hasher::default();
     let mut chunk = vec![0; CHUNK_BYTES];
     while let read @ 1.. = file.read(&mut chunk)? {
         hash.update(&chunk[..read]);
     }
-    Ok(hex(hash))
+    Ok(hash.finish())
 }
 
-/// That of all parts, one after the other.
+/// The digest of all parts, one after the other.
 pub fn of_bytes<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> String {
-    let mut hash = Context::new(&SHA256);
+    let mut hash = Hasher::default();
     parts.into_iter().for_each(|part| hash.update(part));
-    hex(hash)
-}
-
-fn hex(hash: Context) -> String {
-    let digest = hash.finish();
-    digest.as_ref().as_chunks().0.iter().map(|half| format!("{:032x}", u128::from_be_bytes(*half))).collect()
+    hash.finish()
 }
