@@ -39,6 +39,8 @@ pub struct Program {
 #[derive(Debug, Clone, Default)]
 pub struct Tracing {
     pub was_armed: bool,
+    /// How often the signal of a crash has removed them.
+    pub crash_signals: usize,
     /// A clause on why it gets no more.
     pub given_up: Option<String>,
 }
@@ -302,11 +304,16 @@ impl SiteWatch {
 
     /// Cancel-safe, unless it is [`Reached::Stuck`].
     pub async fn next(&mut self) -> Reached {
-        match self.events.recv().await.expect("invariant: the node keeps the sender of a live watch") {
-            SiteEvent::Passed(sites) => Reached::Passed(sites),
-            SiteEvent::Held { site, .. } => Reached::Held(site),
-            SiteEvent::Privileged(reason) | SiteEvent::Untraceable(reason) | SiteEvent::Failed(reason) => {
-                Reached::Stuck(self.give_up(reason).await)
+        loop {
+            match self.events.recv().await.expect("invariant: the node keeps the sender of a live watch") {
+                SiteEvent::Passed(sites) => return Reached::Passed(sites),
+                SiteEvent::Held { site, .. } => return Reached::Held(site),
+                SiteEvent::CrashSignal => self.program.tracing.lock().crash_signals += 1,
+                SiteEvent::Privileged(reason)
+                | SiteEvent::Untraceable(reason)
+                | SiteEvent::Failed(reason) => {
+                    return Reached::Stuck(self.give_up(reason).await);
+                }
             }
         }
     }

@@ -116,6 +116,8 @@ pub enum SiteEvent {
     Privileged(String),
     /// A process of the node cannot be traced, or must get no breakpoint. The node has none.
     Untraceable(String),
+    /// A thread has got the signal of a crash, so the sites were disarmed. The server may handle it and go on.
+    CrashSignal,
     /// The node may have got a trap, or may still get one.
     Failed(String),
 }

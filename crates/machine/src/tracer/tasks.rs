@@ -251,7 +251,11 @@ impl Tracer {
         if matches!(
             stop,
             Stop::Signal(libc::SIGSEGV | libc::SIGBUS | libc::SIGILL | libc::SIGFPE | libc::SIGABRT)
-        ) {
+        ) && self.arming != Arming::None
+        {
+            self.breakpoints
+                .iter_mut()
+                .for_each(|breakpoints| breakpoints.events.push(SiteEvent::CrashSignal));
             self.disarm();
         }
 

@@ -160,6 +160,10 @@ impl SiteReach {
         match tracing {
             Tracing { given_up: Some(why), .. } => why.clone(),
             Tracing { was_armed: false, .. } => "the load had no time or no fault for that".to_owned(),
+            Tracing { crash_signals: signals @ 1.., .. } => format!(
+                "it got {} such as SIGSEGV, and each removes the breakpoints so that no fault hides a crash",
+                plural(*signals, "signal")
+            ),
             _ if self.ran == 0 => format!(
                 "none of its {} was seen to run; code in shared libraries has none",
                 plural(self.sites, "site")
@@ -184,10 +188,13 @@ mod tests {
         let armed = Tracing { was_armed: true, ..Tracing::default() };
         let given_up = Tracing { given_up: Some("it hides its memory".to_owned()), ..armed.clone() };
 
+        let signalled = Tracing { crash_signals: 7, ..armed.clone() };
+
         let cases = [
             (0, 0, &Tracing::default()),
             (0, 0, &armed),
             (4, 0, &armed),
+            (0, 0, &signalled),
             (4, 0, &given_up),
             (4, 2, &given_up),
             (4, 2, &armed),
@@ -200,6 +207,7 @@ mod tests {
             Gap: No fault was aimed at places in the code of `db`, because the load had no time or no fault for that.
             Gap: No fault was aimed at places in the code of `db`, because none of its 9 sites was seen to run; code in shared libraries has none.
             Gap: No fault was aimed at places in the code of `db`, because no thread came back to the 4 sites that had run.
+            Gap: No fault was aimed at places in the code of `db`, because it got 7 signals such as SIGSEGV, and each removes the breakpoints so that no fault hides a crash.
             Gap: No fault was aimed at places in the code of `db`, because it hides its memory.
             Gap: Faults hit 2 of the 4 sites of `db` that were seen to run, in 1 function. The program has 9 sites. It got no further faults there, because it hides its memory.
             Tested: Faults hit 2 of the 4 sites of `db` that were seen to run, in 1 function. The program has 9 sites.
