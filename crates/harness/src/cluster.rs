@@ -45,7 +45,6 @@ mod writers;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
@@ -268,7 +267,7 @@ impl RunCluster {
             repeats_baseline,
             rest,
             sink: sink.clone(),
-            launches: launches(plan, &roles, &network, paths, &launcher.state()),
+            launches: launches(plan, &roles, &network, paths, &launcher),
             _lookups: lookups::start(&network.hosts, &links),
             hosts: network.hosts,
             launcher,
@@ -537,7 +536,7 @@ fn launches(
     roles: &Roles,
     network: &Network,
     paths: &RunPaths,
-    state: &Path,
+    launcher: &Launcher,
 ) -> BTreeMap<NodeId, Launch> {
     let loses_power = plan.needs_disks();
     let launch = |(node, listens): (&NodeId, &ListenAddresses)| {
@@ -547,7 +546,8 @@ fn launches(
         let launch = Launch {
             node: node.clone(),
             data: paths.node(node).join("data"),
-            state: state.to_owned(),
+            state: launcher.state(),
+            run: launcher.run_directory().to_owned(),
             trace: paths.trace_plain(node),
             client_listen: listens.clients,
             peer_listen: listens.peers,

@@ -4,6 +4,9 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+/// Where the processes of a container see the run directory.
+pub const RUN_IN_CONTAINER: &str = "/.shakedown";
+
 /// The port at which a run offers a port of a node that only root may listen on; `None` for the others.
 pub fn moved_port(port: u16) -> Option<u16> {
     const FIRST_UNPRIVILEGED: u16 = 1024;

@@ -169,7 +169,9 @@ impl System {
         let values = values.with("addresses", Vec::from_iter(peers.iter().map(pair)).join(","));
 
         let format = &self.description.peers;
-        let each = |peer: &Peer| self.of_peer(&peer.node, peer.address).fill(format.each.get_ref());
+        let each = |peer: &Peer| {
+            self.of_peer(&peer.node, peer.address, self.run_directory()).fill(format.each.get_ref())
+        };
         values.with_list("peers", peers.iter().map(each).collect(), &format.join)
     }
 }

@@ -138,6 +138,11 @@ impl System {
         self.other_roles = others;
         self.add_templates();
         self.share_folders();
+
+        self.data_in_images = self.each_role().flat_map(Self::data_of_containers).collect();
+        for role in &mut self.other_roles {
+            role.data_in_images.clone_from(&self.data_in_images);
+        }
         self.choice.images = Some(choice.clone());
         Ok(())
     }

@@ -47,9 +47,11 @@ pub use self::installers::{InstallStep, install_steps};
 pub use self::other_checkout::is_description;
 pub use self::roles::{has_compose_file, role_name_like};
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use history::NodeId;
 use toml::Spanned;
 use workloads::Feature;
 
@@ -98,6 +100,8 @@ pub struct System {
     part_control: Option<Arc<roles::PartControl>>,
     /// One for each of its services, or one for all nodes. Empty for plain programs, and until the images are loaded.
     containers: Vec<Arc<Container>>,
+    /// `{data}` of the nodes of all roles that have containers.
+    data_in_images: BTreeMap<NodeId, PathBuf>,
     /// The same role in the description of another build, if that says how the nodes start.
     other_checkout: Option<Arc<System>>,
     /// The likely mistakes in its file. Only the main role has them.
@@ -244,6 +248,7 @@ impl System {
             other_roles: Vec::new(),
             part_control: None,
             containers: Vec::new(),
+            data_in_images: BTreeMap::new(),
             other_checkout: None,
             warnings: Vec::new(),
         };

@@ -87,7 +87,8 @@ pub(super) const OF_LOG: &[&str] = &["index", "index0", "name", "data", "dir"];
 ///
 /// * `{peer.ip}`: The IP address at which the listed node is reached.
 /// * `{peer.name}`, `{peer.index}`, `{peer.index0}`: The name and number of the listed node.
-pub(super) const OF_PEER: &[&str] = &["peer.ip", "peer.name", "peer.index", "peer.index0"];
+/// * `{peer.data}`: The data directory of the listed node, as that node has it in `{data}`.
+pub(super) const OF_PEER: &[&str] = &["peer.ip", "peer.name", "peer.index", "peer.index0", "peer.data"];
 
 /// In the command `init`.
 ///

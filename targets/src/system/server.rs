@@ -4,14 +4,16 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use history::NodeId;
+use history::{NodeId, RunPaths};
+use internal::cluster::RUN_IN_CONTAINER;
 
 use super::System;
 use super::joins::Workdir;
 use super::roles::BuiltIn;
 use super::template::Values;
 use crate::{
-    Configuration, Container, Executable, FilePattern, Launch, NodeCommand, ProcessOptions, Server, Start,
+    Configuration, Container, Executable, FilePattern, Launch, NODE_LIMIT, NodeCommand, ProcessOptions,
+    Server, Start,
 };
 
 impl Server for System {
@@ -145,22 +147,50 @@ impl System {
             .with("dir", directory.display())
             .with("state", launch.state.display());
         let peers = &self.description.peers;
-        let one =
-            |(node, address): (&NodeId, &SocketAddr)| self.of_peer(node, *address).fill(peers.each.get_ref());
+        let run = Some(&*launch.run);
+        let one = |(node, address): (&NodeId, &SocketAddr)| {
+            self.of_peer(node, *address, run).fill(peers.each.get_ref())
+        };
         for (name, left_out) in [("peers", None), ("others", Some(&launch.node))] {
             let nodes = launch.members().filter(|(node, _)| Some(*node) != left_out).map(one).collect();
             values = values.with_list(name, nodes, &peers.join);
         }
-        self.with_references(values.with("peers.count", launch.peers.len()), &launch.cluster)
+        self.with_references_in(values.with("peers.count", launch.peers.len()), &launch.cluster, run)
     }
 
-    /// The values of one entry in a list of nodes.
-    pub(super) fn of_peer(&self, node: &NodeId, address: SocketAddr) -> Values {
-        self.common().of_other("peer", node, address.ip())
+    /// The values of one entry in a list of nodes. `run` is the directory of the run, if there is one yet.
+    pub(super) fn of_peer(&self, node: &NodeId, address: SocketAddr, run: Option<&Path>) -> Values {
+        let values = self.common().of_other("peer", node, address.ip());
+
+        let in_image = self.started().data_in_images.get(node).cloned();
+        match in_image.or_else(|| Some(data_directory(run?, node))) {
+            Some(data) => values.with("peer.data", data.display()),
+            None => values,
+        }
+    }
+
+    /// As the nodes without an image see it.
+    pub(super) fn run_directory(&self) -> Option<&Path> {
+        self.state.as_deref()?.parent()
+    }
+
+    /// `{data}` of all nodes that this role can have, if it runs from images.
+    pub(super) fn data_of_containers(&self) -> impl Iterator<Item = (NodeId, PathBuf)> {
+        (0..NODE_LIMIT).filter_map(|position| {
+            let node = self.description.role.node(position);
+            let volumes = self.containers.get(position).or(self.own_container())?.volumes();
+
+            let usual = data_directory(RUN_IN_CONTAINER.as_ref(), &node);
+            Some((node, volumes.first().map_or(usual, |(path, _)| path.into())))
+        })
     }
 
     /// The built-in server that `from` names.
     fn built_in(&self) -> Option<&'static dyn Server> {
         self.description.role.built_in.map(BuiltIn::server)
     }
+}
+
+fn data_directory(run: &Path, node: &NodeId) -> PathBuf {
+    RunPaths::new(run).node(node).join("data")
 }

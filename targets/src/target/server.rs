@@ -138,6 +138,8 @@ pub struct Launch {
     pub data: PathBuf,
     /// The folder that all commands of the run share.
     pub state: PathBuf,
+    /// The directory of the run, as the nodes without an image see it.
+    pub run: PathBuf,
     /// The file for a trace of its protocol, one event per line. Disk faults do not affect it.
     pub trace: PathBuf,
     /// The address on which it listens for clients.

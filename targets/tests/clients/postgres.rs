@@ -78,6 +78,7 @@ impl Server {
             loses_power: false,
             serves_commands: false,
             state: "state".into(),
+            run: "unused".into(),
         };
         let started = POSTGRES.command(&launch);
         let log = OpenOptions::new().append(true).create(true).open(self.log_path()).expect("a log");

@@ -232,6 +232,7 @@ impl RolePair<'_> {
             loses_power: false,
             serves_commands: false,
             state: "state".into(),
+            run: "run".into(),
         }
     }
 

@@ -72,7 +72,7 @@ pub struct ContainerMount {
 
 impl Container {
     /// Where its processes see the run directory.
-    pub const RUN: &str = "/.shakedown";
+    pub const RUN: &str = internal::cluster::RUN_IN_CONTAINER;
     /// Where they see [`Self::label`].
     pub const LABEL: &str = "/.shakedown/image";
 

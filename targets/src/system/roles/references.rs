@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 use history::NodeId;
@@ -88,11 +89,21 @@ impl RoleContext {
 }
 
 impl System {
-    /// Adds the placeholders of all roles, for a node or client that reaches each node at the given address.
+    /// Adds the placeholders of all roles, for a client that reaches each node at the given address.
     pub(in crate::system) fn with_references(
+        &self,
+        values: Values,
+        reached: &BTreeMap<NodeId, SocketAddr>,
+    ) -> Values {
+        self.with_references_in(values, reached, self.run_directory())
+    }
+
+    /// The same for a node, which learns the directory of the run from its launch.
+    pub(in crate::system) fn with_references_in(
         &self,
         mut values: Values,
         reached: &BTreeMap<NodeId, SocketAddr>,
+        run: Option<&Path>,
     ) -> Values {
         let context = &self.description.role;
         for role in context.all.iter() {
@@ -107,7 +118,7 @@ impl System {
                 let ip = address.ip().to_string();
                 let entry = match (format, role.port) {
                     (Some(format), _) => {
-                        self.of_peer(node, *address).with("port", port).fill(format.each.get_ref())
+                        self.of_peer(node, *address, run).with("port", port).fill(format.each.get_ref())
                     }
                     (None, Some(port)) => format!("{ip}:{port}"),
                     (None, None) => ip.clone(),

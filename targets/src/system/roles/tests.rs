@@ -55,6 +55,19 @@ fn roles(system: &System) -> Vec<Role> {
 }
 
 #[test]
+fn lists_have_the_data_directory_of_each_node() {
+    let roles = "role.db = { nodes = 2, command = ['db', '{peers}'], peers.each = '{peer.data}' }\n\
+                 role.api = { command = ['api', '{db...}'], port = 1, lists.db.each = '{peer.ip}:{peer.data}' }";
+    let (_dir, system) = read(&format!("{HEAD}{roles}"));
+
+    assert_eq!(command(&system, "db2").args, ["/run/nodes/db1/data,/run/nodes/db2/data"]);
+    assert_eq!(
+        command(&system, "api1").args,
+        ["10.0.0.1:/run/nodes/db1/data", "10.0.0.2:/run/nodes/db2/data"]
+    );
+}
+
+#[test]
 fn order_clients_data_and_needs_follow_from_the_keys() {
     let (_dir, system) = read(&format!("{HEAD}{STACK}"));
     let lines: Vec<String> = roles(&system).iter().map(|role| serde_json::to_string(role).unwrap()).collect();
