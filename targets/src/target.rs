@@ -508,6 +508,7 @@ pub(crate) mod tests {
             loses_power: false,
             serves_commands: false,
             state: "state".into(),
+            run: "/run".into(),
         }
     }
 

@@ -65,11 +65,8 @@ fn assert_opens(release: &str, archive: &str, outcome: RunOutcome) -> Folder {
     let said = dir.run(0, "report stored");
     assert!(!said.contains("note:"), "{said}");
 
-    // A page shows the short command if the run has one. That leaves out the default faults.
-    let record: Value = serde_json::from_str(&before[0]).unwrap();
-    let short =
-        record["short_repro"].as_str().filter(|short| !short.is_empty() && !short.contains("--nemesis"));
-    let option = if short.is_none_or(|short| short.contains("--faults")) { "--faults" } else { "--seed" };
+    // The pages of that release offer `rerun` in place of the options.
+    let option = if release == "bfd62e4" { "shakedown rerun ." } else { "--faults" };
     assert_has(&dir.read("stored/report.html"), &[&format!("<title>{}", outcome.name()), option]);
 
     assert_has(&dir.run(0, "logs stored"), &["n1"]);

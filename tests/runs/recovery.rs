@@ -164,7 +164,7 @@ mod long {
         replace(&dir, "store.toml", r#"leader = "primary""#, r#"leader = "applied""#);
 
         // The third node has to follow until the load begins.
-        replace(&dir, "mykv.py", "len(self.log.lines) > 5", "len(self.log.lines) > 30");
+        replace(&dir, "mykv.py", "len(self.log.lines) > 5", "len(self.log.lines) > 50");
         dir.run(1, &format!("{RUN} --time-limit 3s"));
         assert_eq!(dir.verdict().anomalies[0].kind, "replica-stuck");
 

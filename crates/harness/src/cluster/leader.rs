@@ -103,7 +103,7 @@ impl RunCluster {
     }
 
     /// All nodes of a role that say that they lead, in its order.
-    async fn claimants(&self, role: &Role) -> Vec<NodeId> {
+    pub(super) async fn claimants(&self, role: &Role) -> Vec<NodeId> {
         let responses = self.responses(role).await.into_iter().rev();
         responses.filter(|(_, response)| response.leads).map(|(node, _)| node).collect()
     }

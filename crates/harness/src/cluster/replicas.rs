@@ -65,27 +65,33 @@ impl RunCluster {
 
     /// The replica of the leader before a write that was acknowledged while it led.
     pub(crate) async fn leading_replica(&self, role: &Role) -> Option<(NodeId, Replica)> {
-        if self.shares_log(role) {
-            return self.foremost_replica(role).await;
+        let before = self.leadership(role).await?;
+        let claimants = self.claimants(role).await;
+        if claimants.len() > 1 && role.serves_clients {
+            return self.rising_replica(&claimants, &before.0).await;
         }
 
-        let before = self.leadership(role).await?;
         let replica = self.replica_of(&before.0).await?;
 
         let is_confirmed = self.writes_under(&before.0).await && self.leadership(role).await? == before;
         is_confirmed.then_some((before.0, replica))
     }
 
-    /// The same if every node seems to lead. The one that counts as the leader could be the one that is stuck.
-    async fn foremost_replica(&self, role: &Role) -> Option<(NodeId, Replica)> {
-        let active = role.nodes.iter().filter(|node| self.processes.is_active(node));
-        let replicas =
-            join_all(active.map(async |node| Some((node.clone(), self.replica_of(node).await?)))).await;
-        let (node, replica) = replicas.into_iter().flatten().max_by_key(|(_, replica)| replica.applied)?;
+    /// The same among several nodes that say that they lead. The `preferred` one could be stuck, so the write has to raise its index.
+    async fn rising_replica(&self, claimants: &[NodeId], preferred: &NodeId) -> Option<(NodeId, Replica)> {
+        let before = join_all(claimants.iter().map(|node| self.replica_of(node))).await;
+        if !self.write_through_any().await {
+            return None;
+        }
 
-        let is_confirmed =
-            self.write_through_any().await && self.replica_of(&node).await?.applied >= replica.applied;
-        is_confirmed.then_some((node, replica))
+        let after =
+            join_all(claimants.iter().map(|node| self.probe_of(node).position(self.direct[node]))).await;
+        let pairs = claimants.iter().zip(before).zip(after);
+        let risen = pairs.filter_map(|((node, before), after)| {
+            let before = before?;
+            (after? > before.applied).then(|| (node.clone(), before))
+        });
+        risen.max_by_key(|(node, replica)| (node == preferred, replica.applied))
     }
 
     /// For a crash state: the replicas of the voting members when all are at the same index, or else their last known states.

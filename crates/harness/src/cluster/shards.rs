@@ -25,10 +25,12 @@ const ATTEMPTS: u32 = 3;
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(5);
 const PROMPT: Duration = Duration::from_millis(400);
 
-/// So many writes to one key have to raise the index of every node.
-const COMMON_WRITES: u32 = 2;
-/// The time for the nodes to reach one index after each of them.
+/// So many writes to one key show whether the nodes share a log.
+const COMMON_WRITES: u32 = 10;
+/// The time for the nodes to apply them.
 const COMMON_LIMIT: Duration = Duration::from_secs(2);
+/// Followers may trail by one part in so many of what these writes have added.
+const TRAILING_PARTS: u64 = 4;
 
 /// The nodes of a role that led together before the first fault.
 #[derive(Clone)]
@@ -80,34 +82,40 @@ impl RunCluster {
         Some(Leaders { nodes, share_log })
     }
 
-    /// Whether writes to one key, and so to at most one shard, take all nodes to the same higher index.
+    /// Whether writes to one key, and so to at most one shard, take all nodes to nearly the same higher index.
     async fn do_indexes_rise_together(&self, role: &Role, nodes: &[NodeId]) -> bool {
         if !self.confirms_index(role) {
             return false;
         }
 
-        let indexes = async || {
+        let range = async || {
             let replicas = join_all(nodes.iter().map(|node| self.replica_of(node))).await;
-            replicas.into_iter().map(|replica| Some(replica?.applied)).collect::<Option<Vec<_>>>()
+            let indexes: Vec<u64> =
+                replicas.into_iter().map(|replica| Some(replica?.applied)).collect::<Option<_>>()?;
+            Some(*indexes.iter().min()?..=*indexes.iter().max()?)
         };
+        let Some(before) = range().await else { return false };
         for _ in 0..COMMON_WRITES {
-            let Some(before) = indexes().await.and_then(|all| all.into_iter().max()) else { return false };
             if !self.write_through_any().await {
                 return false;
             }
-
-            let end = Instant::now() + COMMON_LIMIT;
-            while !indexes()
-                .await
-                .is_some_and(|all| all.iter().all(|index| *index == all[0] && *index > before))
-            {
-                if Instant::now() > end {
-                    return false;
-                }
-                tokio::time::sleep(PERIOD).await;
-            }
         }
-        true
+
+        // The indexes of shards may also rise with time, so only the first rise is the measure.
+        let mut rise = 0;
+        let end = Instant::now() + COMMON_LIMIT;
+        while Instant::now() < end {
+            if let Some(after) = range().await {
+                if rise == 0 {
+                    rise = after.end().saturating_sub(*before.end());
+                }
+                if after.start() > before.end() && after.end() - after.start() <= rise / TRAILING_PARTS {
+                    return true;
+                }
+            }
+            tokio::time::sleep(PERIOD).await;
+        }
+        false
     }
 
     /// Sentences on a role whose nodes all seem to lead, and share one log.
@@ -125,7 +133,7 @@ impl RunCluster {
         })
     }
 
-    pub(super) fn shares_log(&self, role: &Role) -> bool {
+    fn shares_log(&self, role: &Role) -> bool {
         self.shards.lock().get(&role.name).is_some_and(|leaders| leaders.share_log)
     }
 

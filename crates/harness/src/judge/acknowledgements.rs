@@ -96,7 +96,7 @@ fn forms<'a>(operations: &Operations, caveats: &'a [Caveat]) -> Vec<Form<'a>> {
     forms
 }
 
-/// The forms that were not read back, and that stand beside one that was, or beside a more frequent one.
+/// The forms that were not read back, and that stand beside one that was, or beside a more frequent one, or whose refusal explains the history.
 fn unusual<'a>(forms: &'a [Form<'a>], history: &History, check: Check<'_>) -> Vec<&'a Form<'a>> {
     // This comes first, because a check of registers can take very long if most writes are `info`.
     let seen = read_writes(&history.operations);
@@ -113,10 +113,14 @@ fn unusual<'a>(forms: &'a [Form<'a>], history: &History, check: Check<'_>) -> Ve
     }
 
     let is_unusual = |at: &usize| {
-        let is_rival =
-            |other: &usize| forms[*other].functions.iter().any(|f| forms[*at].functions.contains(f));
-        !is_read_back[*at]
-            && (0..forms.len()).filter(is_rival).any(|other| is_read_back[other] || other < *at)
+        let own = &forms[*at];
+        let is_rival = |other: &usize| forms[*other].functions.iter().any(|f| own.functions.contains(f));
+        let stands_out = || (0..forms.len()).filter(is_rival).any(|other| is_read_back[other] || other < *at);
+
+        // The most frequent form can be the refusal too, as when two of three nodes are followers.
+        let explains_all =
+            || check(&changed(history, &[], Some(own))).is_some_and(|all| !all.iter().any(is_violated));
+        !is_read_back[*at] && (stands_out() || explains_all())
     };
     (0..forms.len()).filter(is_unusual).map(|at| &forms[at]).collect()
 }

@@ -5,14 +5,14 @@
 
 use history::{Caveat, Changes, Nanos, Process, ResponseForm};
 use internal::text::quoted;
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::store::redact;
 
 /// A server that has more forms puts data into its responses. The rarest one is then forgotten.
 const MOST_FORMS: usize = 64;
-/// A number with so few values may be a code, as in `{"status":2}`. One with more is data, such as a revision.
-const MOST_CODES: usize = 4;
+/// A place with more values has data, such as an id or a revision. One with fewer may have a code, as in `{"status":2}`.
+const MOST_VALUES: usize = 16;
 /// So much of a body decides its form.
 const FORM_BYTES: usize = 512;
 /// The longest string that is proposed for the table.
@@ -28,11 +28,12 @@ pub(crate) struct Responses {
 #[derive(Clone)]
 struct Form {
     status: u16,
-    outline: Vec<u8>,
+    /// The bytes between the words of the body.
+    separators: Vec<u8>,
+    /// `None` in a place with data.
+    words: Vec<Option<Vec<u8>>>,
     /// Whole, because the first part of a secret is not recognized.
     first_body: Vec<u8>,
-    /// Whether it stands for all bodies with its outline.
-    has_data: bool,
     count: u64,
     changes: Vec<Changes>,
 }
@@ -51,7 +52,8 @@ impl Responses {
             return;
         };
 
-        let at = self.form_of(status, body, false);
+        let known = self.forms.iter().position(|form| form.matches(status, body));
+        let at = known.unwrap_or_else(|| self.insert(Form::of(status, body)));
         let form = &mut self.forms[at];
         form.count += 1;
 
@@ -66,11 +68,12 @@ impl Responses {
 
     /// Adds those of a history that continues this one. `shift` gives their times in it.
     pub(crate) fn append(&mut self, later: Self, shift: impl Fn(Nanos) -> Nanos) {
-        for form in later.forms {
-            let shifted = |one: Changes| Changes { from: shift(one.from), to: shift(one.to), ..one };
-            let at = self.form_of(form.status, &form.first_body, form.has_data);
-            self.forms[at].count += form.count;
-            self.forms[at].changes.extend(form.changes.into_iter().map(shifted));
+        for mut form in later.forms {
+            for one in &mut form.changes {
+                one.from = shift(one.from);
+                one.to = shift(one.to);
+            }
+            self.insert(form);
         }
     }
 
@@ -85,29 +88,41 @@ impl Responses {
         Self { forms, ..Self::default() }
     }
 
-    /// The position of the form of a response. It is added if it is new.
-    fn form_of(&mut self, status: u16, body: &[u8], mut has_data: bool) -> usize {
-        let outline = outline(&body[..body.len().min(FORM_BYTES)]);
-        let is_alike = |form: &Form| form.status == status && form.outline == outline;
-        let is_same = |form: &Form| is_alike(form) && (form.has_data || !has_data && form.first_body == body);
-        if let Some(at) = self.forms.iter().position(is_same) {
-            return at;
-        }
-
+    /// Adds a form, and merges those that differ only in places with data. Returns its position.
+    fn insert(&mut self, new: Form) -> usize {
         self.open.clear();
-        has_data |= self.forms.iter().filter(|form| is_alike(form)).count() == MOST_CODES;
-        let merged = Vec::from_iter(self.forms.extract_if(.., |form| has_data && is_alike(form)));
+        let is_alike = |form: &mut Form| form.status == new.status && form.separators == new.separators;
+        let mut alike = Vec::from_iter(self.forms.extract_if(.., is_alike));
+        alike.push(new);
 
-        if self.forms.len() == MOST_FORMS
-            && let Some(rarest) = (0..MOST_FORMS).min_by_key(|at| self.forms[*at].count)
-        {
-            self.forms.remove(rarest);
+        for place in 0..alike[0].words.len() {
+            let values = FxHashSet::from_iter(alike.iter().map(|form| &form.words[place]));
+            if values.len() > MOST_VALUES || values.contains(&None) {
+                alike.iter_mut().for_each(|form| form.words[place] = None);
+            }
         }
 
-        let count = merged.iter().map(|form| form.count).sum();
-        let changes = merged.into_iter().flat_map(|form| form.changes).collect();
-        self.forms.push(Form { status, outline, first_body: body.to_vec(), has_data, count, changes });
-        self.forms.len() - 1
+        let mut at = 0;
+        for form in alike {
+            let is_same = |other: &Form| {
+                other.status == form.status
+                    && other.separators == form.separators
+                    && other.words == form.words
+            };
+            at = self.forms.iter().position(is_same).unwrap_or(self.forms.len());
+            match self.forms.get_mut(at) {
+                Some(same) => {
+                    same.count += form.count;
+                    same.changes.extend(form.changes);
+                }
+                None => self.forms.push(form),
+            }
+        }
+
+        let others = (0..self.forms.len()).filter(|other| *other != at && self.forms.len() > MOST_FORMS);
+        let Some(rarest) = others.min_by_key(|other| self.forms[*other].count) else { return at };
+        self.forms.remove(rarest);
+        at - usize::from(rarest < at)
     }
 
     /// The forms that share a function with another one.
@@ -127,9 +142,9 @@ impl Responses {
                 continue;
             }
 
-            let words = Vec::from_iter(own.body.split_whitespace()).join(" ");
+            let body = Vec::from_iter(own.body.split_whitespace()).join(" ");
             caveats.push(Caveat::ResponseForm(ResponseForm {
-                response: quoted(format!("{} {words}", own.status).trim_end().as_bytes()),
+                response: quoted(format!("{} {body}", own.status).trim_end().as_bytes()),
                 line: own.line(&rivals),
                 changes: form.changes.clone(),
             }));
@@ -138,10 +153,44 @@ impl Responses {
     }
 }
 
+impl Form {
+    fn of(status: u16, body: &[u8]) -> Self {
+        Self {
+            status,
+            separators: separators(body).collect(),
+            words: words(body).map(|word| Some(word.to_vec())).collect(),
+            first_body: body.to_vec(),
+            count: 0,
+            changes: Vec::new(),
+        }
+    }
+
+    fn matches(&self, status: u16, body: &[u8]) -> bool {
+        self.status == status
+            && separators(body).eq(self.separators.iter().copied())
+            && words(body).zip(&self.words).all(|(word, own)| own.as_ref().is_none_or(|own| own == word))
+    }
+}
+
+fn separators(body: &[u8]) -> impl Iterator<Item = u8> {
+    body.iter().take(FORM_BYTES).copied().filter(is_separator)
+}
+
+fn words(body: &[u8]) -> impl Iterator<Item = &[u8]> {
+    body[..body.len().min(FORM_BYTES)].split(is_separator)
+}
+
+/// Numbers, times, UUIDs and base64 are one word each.
+fn is_separator(byte: &u8) -> bool {
+    byte.is_ascii() && !byte.is_ascii_alphanumeric() && !b"-_.+/=".contains(byte)
+}
+
 /// A form without secrets.
 struct Shown<'a> {
     status: u16,
     body: String,
+    /// The words of that body in places with data.
+    data: Vec<String>,
     functions: Vec<&'a str>,
 }
 
@@ -149,7 +198,11 @@ impl<'a> Shown<'a> {
     fn of(form: &'a Form, secrets: &[&str]) -> Self {
         let body = redact::text(&String::from_utf8_lossy(&form.first_body), secrets);
         let functions = internal::lists::distinct(form.changes.iter().map(|one| &*one.f));
-        Self { status: form.status, body, functions }
+
+        let data =
+            words(&form.first_body).zip(&form.words).filter(|(word, own)| own.is_none() && !word.is_empty());
+        let data = data.map(|(word, _)| String::from_utf8_lossy(word).into_owned()).collect();
+        Self { status: form.status, body, data, functions }
     }
 
     /// What keeps this form from counting as `ok`, and none of the others.
@@ -176,6 +229,7 @@ impl<'a> Shown<'a> {
         let is_own = |text: &&str| {
             (1..=PROPOSED_BYTES).contains(&text.len())
                 && !text.contains("removed")
+                && !words(text.as_bytes()).any(|word| self.data.iter().any(|data| data.as_bytes() == word))
                 && others.iter().all(|other| !other.body.contains(text))
         };
 
@@ -184,22 +238,9 @@ impl<'a> Shown<'a> {
             Some((before, _)) => before.rsplit_once(' ').map_or("", |(words, _)| words),
             None => phrase,
         });
-        let words = before_number.map(str::trim).filter(is_own).max_by_key(|text| text.len());
-        words.or_else(|| self.body.split([',', '{', '}', '\n']).map(str::trim).find(is_own))
+        let longest = before_number.map(str::trim).filter(is_own).max_by_key(|text| text.len());
+        longest.or_else(|| self.body.split([',', '{', '}', '\n']).map(str::trim).find(is_own))
     }
-}
-
-/// A body without what changes from one response to the next: the words with a digit.
-fn outline(body: &[u8]) -> Vec<u8> {
-    let mut outline = Vec::new();
-    for word in body.split(|byte| !byte.is_ascii_alphanumeric() && !b"-_.+/=".contains(byte)) {
-        if !word.iter().any(u8::is_ascii_digit) {
-            outline.extend(word);
-        } else if !outline.ends_with(b"#") {
-            outline.push(b'#');
-        }
-    }
-    outline
 }
 
 #[cfg(test)]
@@ -223,7 +264,9 @@ mod tests {
             let times = Vec::from_iter(changes.iter().map(|one| format!("{}-{}", one.from.0, one.to.0)));
             format!("{response} at {}: {line}", times.join(" "))
         };
-        responses.caveats(&["open-sesame"]).into_iter().map(show).collect()
+        let mut lines = Vec::from_iter(responses.caveats(&["open-sesame"]).into_iter().map(show));
+        lines.sort();
+        lines
     }
 
     #[test]
@@ -247,30 +290,34 @@ mod tests {
             ((200, "stored"), (200, ""), r#"ok = ["stored"]"#),
         ] {
             let lines = shown(&recorded(&[usual, other]));
-            assert!(lines[1].ends_with(line), "{lines:?}");
+            assert!(lines.iter().any(|one| one.ends_with(line)), "{lines:?}");
         }
     }
 
     #[test]
-    fn revisions_and_ids_make_no_forms() {
-        let bodies =
-            Vec::from_iter((1..20).map(|number| format!(r#"{{"id": "ab-{number}f", "t": -{number}.5}}"#)));
+    fn ids_and_revisions_make_no_forms_and_hide_no_code() {
+        let body = |number: u8, code| {
+            format!(r#"{{"code":{code},"id":"x{}","t":-{number}.5}}"#, char::from(b'a' + number))
+        };
+        let bodies = Vec::from_iter((0..26).map(|number| body(number, if number == 20 { 7 } else { 0 })));
         let responses = Vec::from_iter(bodies.iter().map(|body| (200, &**body)));
-        assert_eq!(shown(&recorded(&responses)), [""; 0]);
+        assert_eq!(shown(&recorded(&responses[..20])), [""; 0]);
+
+        let lines = shown(&recorded(&responses));
+        assert!(lines.len() == 2 && lines[1].ends_with(r#"at 20-20: fail = '"code":7'"#), "{lines:?}");
     }
 
     #[test]
     fn repeated_refusal_outlasts_many_responses_with_data() {
-        let letter = |number: u8| char::from(b'a' + number % 26);
-        let tokens =
-            Vec::from_iter((0..200).map(|number| format!("{}{}", letter(number / 26), letter(number))));
-
+        let echoes = Vec::from_iter((0..200).map(|length| "!".repeat(length)));
         let mut responses = vec![(200, "please wait"); 2];
-        responses.extend(tokens.iter().map(|token| (200, &**token)));
+        responses.extend(echoes.iter().map(|echo| (200, &**echo)));
+
         let lines = shown(&recorded(&responses));
-        assert_eq!(
-            (lines.len(), &*lines[0]),
-            (MOST_FORMS, r#"`200 please wait` at 0-1: fail = "please wait""#)
+        assert_eq!(lines.len(), MOST_FORMS);
+        assert!(
+            lines.iter().any(|line| line == r#"`200 please wait` at 0-1: fail = "please wait""#),
+            "{lines:?}"
         );
     }
 

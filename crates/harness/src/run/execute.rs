@@ -175,11 +175,11 @@ impl Run<'_> {
 
     async fn test(&self, baseline: Baseline, stalls: &StallDetector) -> anyhow::Result<()> {
         let start = self.recorder.clock.now().into();
-
-        // The clock of a load runs from its creation on, so the search comes before that.
-        let roles_with_sites = self.find_sites().await?;
         let filled = self.fill().await?;
         let reach = Reach::observe(&self.cluster, self.plan);
+
+        // The search needs the listeners that were just found, and the clock of a load runs from its creation on.
+        let roles_with_sites = self.find_sites().await?;
         let load = Load::with_first_process(filled.next_process, self.plan, &self.cluster, self.recorder);
         load.answers.learn_usual_errors(self.sink.activity(), &baseline.refusals);
 

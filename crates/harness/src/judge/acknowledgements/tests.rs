@@ -1,3 +1,5 @@
+//! Short histories whose changes get responses of several forms.
+
 use checker::{Budget, Claim, Spec};
 use history::{Nanos, Process};
 use serde_json::{Value, json};
