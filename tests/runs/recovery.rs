@@ -176,18 +176,18 @@ mod long {
     #[ignore = "part of `cargo xtask ci`"]
     fn second_leader_after_the_start_puts_a_stuck_replica_in_doubt_until_the_key_decides() {
         let dir = store_with_index(true);
-        let later = "if self.is_primary or self.id == 2 and len(self.log.lines) > 30 else \"copy\"";
-        replace(&dir, "mykv.py", r#"if self.is_primary else "copy""#, later);
+        replace(&dir, "mykv.py", "len(self.log.lines) > 5", "len(self.log.lines) > 50");
+
+        // The stuck node is the last one that begins to lead, so its own index must not be the goal.
         replace(
             &dir,
             "mykv.py",
-            r#"f"{role}, applied"#,
-            r#"f"{role}, term: {int(self.is_primary)}, applied"#,
+            r#"if self.is_primary else "copy""#,
+            r#"if self.is_primary or self.is_stuck() else "copy""#,
         );
-        replace(&dir, "store.toml", "\napplied =", "\nterm = \"term\"\napplied =");
 
         dir.run(3, &format!("{RUN} --time-limit 3s"));
-        assert_has(&dir.verdict().reason, &["n1, n2 led together", "`shards = true`"]);
+        assert_has(&dir.verdict().reason, &["n1, n3 led together", "`shards = true`"]);
 
         dir.write("store.toml", &format!("shards = false\n{}", dir.read("store.toml")));
         dir.run(1, &format!("{RUN} --time-limit 3s"));
