@@ -94,7 +94,7 @@ impl Past {
     }
 
     /// Adds the open symptoms that only another record has. The next campaign retests them.
-    pub(super) fn add_open_bugs_of(&mut self, other: &Self) {
+    pub fn add_open_bugs_of(&mut self, other: &Self) {
         let lacking = other.parts().filter(|part| part.closed.is_none()).filter_map(|part| {
             let symptoms = part.symptoms.iter().filter(|one| self.bug_with(&part.target, one).is_none());
             let symptoms = Vec::from_iter(symptoms.cloned());

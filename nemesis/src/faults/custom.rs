@@ -334,6 +334,7 @@ fn spawn(words: &[String], directory: &Path, log: &Path) -> io::Result<tokio::pr
     let output = File::create(log)?;
     let mut command = tokio::process::Command::new(program);
     command.args(arguments).current_dir(directory).process_group(0).stdin(Stdio::null());
+    machine::guardian::spare_descendants(command.as_std_mut());
     command.stdout(output.try_clone()?).stderr(output).kill_on_drop(true).spawn()
 }
 

@@ -15,10 +15,13 @@ use super::{in_logins, in_text, looks_like_key, plausible};
 
 /// From this length on, no value occurs by chance.
 const LONG_CHARS: usize = 12;
+/// What a long item stands for is a secret from this length on. Twelve characters of base64 with padding have seven bytes.
+const DECODED_CHARS: usize = 7;
 const RANDOM_CHARS: usize = 16;
 
 /// How often a value can be wrapped: JSON in base64 in JSON.
 const MOST_LAYERS: usize = 3;
+const MOST_PREFIXES: usize = 3;
 /// What separates the items of lists, of pairs and of URLs.
 const SEPARATORS: [char; 18] =
     [' ', '\t', '\n', ',', ';', ':', '&', '|', '@', '?', '#', '"', '\'', '<', '>', '[', ']', '\r'];
@@ -69,13 +72,22 @@ fn add_parts(value: &str, layers: usize, all: &mut Vec<String>) {
             for item in items.iter().chain([&joined]) {
                 let Some(bytes) = decoded(item) else { continue };
                 match String::from_utf8(bytes.clone()).ok().filter(|text| is_printable(text)) {
-                    Some(text) => inner.push(text),
+                    Some(text) => {
+                        all.extend(
+                            Some(text.trim()).filter(|text| text.len() >= DECODED_CHARS).map(str::to_owned),
+                        );
+                        inner.push(text);
+                    }
                     None if looks_like_key(item) || item.contains(char::is_uppercase) => {
                         all.extend(of_binary(&bytes, item))
                     }
                     None => {}
                 }
             }
+
+            // A form has `+` for a blank.
+            let of_forms = items.iter().filter(|item| item.contains('+')).map(|item| item.replace('+', " "));
+            all.extend(of_forms.map(|item| percent_decode_str(&item).decode_utf8_lossy().into_owned()));
             all.extend(items);
         }
     }
@@ -88,13 +100,18 @@ fn add_parts(value: &str, layers: usize, all: &mut Vec<String>) {
     }
 }
 
-/// The names of fields belong to the format, and programs have them too.
+/// The names of fields belong to the format, and programs have them too, unless they are random.
 fn add_leaves(json: Value, leaves: &mut Vec<String>) {
     match json {
         Value::String(text) => leaves.push(text),
         Value::Number(number) => leaves.push(number.to_string()),
         Value::Array(items) => items.into_iter().for_each(|item| add_leaves(item, leaves)),
-        Value::Object(fields) => fields.into_iter().for_each(|(_, value)| add_leaves(value, leaves)),
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                leaves.extend(has_token(&name).then_some(name));
+                add_leaves(value, leaves);
+            }
+        }
         Value::Null | Value::Bool(_) => {}
     }
 }
@@ -116,12 +133,22 @@ fn items(text: &str) -> Vec<String> {
             all.push(word);
             all.extend(word.split('/').chain(word.split(['/', '.'])));
             all.extend(word.split(|c: char| !c.is_ascii_alphanumeric()).filter(|run| is_random(run)));
+
+            // A program may strip the prefixes that tell the kind of a token, as in `sk_live_`.
+            let rests = word.match_indices(['-', '_']).take(MOST_PREFIXES).map(|(at, _)| &word[at + 1..]);
+            all.extend(rests.filter(|rest| has_token(rest)));
         }
     }
 
     let values = Vec::from_iter(all.iter().map(|item| without_name(item)));
     let all = all.into_iter().chain(values).map(|item| item.trim().trim_matches(['"', '\'']));
     distinct(all.filter(|item| is_long(item)).map(str::to_owned))
+}
+
+/// Whether a word is long, and has digits and letters of both cases, as no name has.
+fn has_token(word: &str) -> bool {
+    let kinds = [char::is_ascii_digit, char::is_ascii_lowercase, char::is_ascii_uppercase];
+    is_random(word) || is_long(word) && kinds.iter().all(|is_kind| word.chars().any(|c| is_kind(&c)))
 }
 
 /// Whether an item is the name in `name: value`.
@@ -192,6 +219,18 @@ mod tests {
             format!(r"-----BEGIN KEY-----\n{SECRET}\n-----END KEY-----"),
         ] {
             assert!(parts(&value).iter().any(|part| part == SECRET), "{value}: {:?}", parts(&value));
+        }
+    }
+
+    #[test]
+    fn short_decoded_form_field_name_and_token_without_its_prefix_are_parts() {
+        for (value, part) in [
+            (&*BASE64_STANDARD.encode("sesame-77"), "sesame-77"),
+            ("user=shop&pw=open+sesame+%3777", "open sesame 777"),
+            (r#"{"Kq7z-vw01_23456789x": "admin"}"#, "Kq7z-vw01_23456789x"),
+            ("sk_live_Kq7z-vw01_23456789x", "Kq7z-vw01_23456789x"),
+        ] {
+            assert!(parts(value).iter().any(|found| found == part), "{value}: {:?}", parts(value));
         }
     }
 

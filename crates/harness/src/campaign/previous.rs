@@ -20,8 +20,15 @@ use crate::{files, own_files, print};
 pub fn previous(named: Option<&Path>, own: &Path) -> anyhow::Result<Option<Summary>> {
     let Some(path) = named else { return Ok(last_beside(own)) };
 
-    // The first campaign of a job has none yet.
     if !path.exists() {
+        // A night that was killed has no summary.
+        if let Some(folder) =
+            path.parent().filter(|folder| files::name(path) == SUMMARY && has_campaign(folder))
+        {
+            return night_in(folder).map(Some);
+        }
+
+        // The first campaign of a job has none yet.
         print::notice("note:", &format!("there is no earlier campaign: {} does not exist", path.display()));
         return Ok(None);
     }
@@ -99,7 +106,13 @@ fn night_in(folder: &Path) -> anyhow::Result<Summary> {
     match merge::read_summary(folder) {
         Ok(stored) if is_up_to_date(folder, &parts) => Ok(stored),
         Err(error) if !parts[0].join(PLAN).exists() => Err(error),
-        stored => merge::summary_so_far(&parts).or_else(|error| stored.or(Err(error))),
+        Err(_) => merge::summary_so_far(&parts),
+        Ok(stored) => {
+            // The results can be damaged too.
+            let Ok(mut so_far) = merge::summary_so_far(&parts) else { return Ok(stored) };
+            so_far.plan.past.add_open_bugs_of(&stored.plan.past);
+            Ok(so_far)
+        }
     }
 }
 
@@ -236,6 +249,7 @@ mod tests {
         drop(killed);
         assert_eq!(nights.bugs_before(2), ["lost"]);
         assert_eq!(kinds(previous(Some(&nights.folder(1, 1)), "".as_ref()).unwrap()), ["lost"]);
+        assert_eq!(kinds(previous(Some(&nights.folder(1, 1).join(SUMMARY)), "".as_ref()).unwrap()), ["lost"]);
 
         let continued = nights.begin(2, 2);
         report(&continued.path);
@@ -285,6 +299,14 @@ mod tests {
             report(&folder);
             assert_eq!(fs::read(&file).unwrap(), whole);
         }
+    }
+
+    #[test]
+    fn emptied_results_take_no_bug_out_of_a_whole_summary() {
+        let nights = Nights::new();
+        let results = File::create(nights.whole(1, 1, "lost").join(RESULTS)).unwrap();
+        results.set_modified(SystemTime::now() + Duration::from_secs(60)).unwrap();
+        assert_eq!(nights.bugs_before(2), ["lost"]);
     }
 
     #[test]

@@ -9,7 +9,9 @@
 #![allow(unsafe_code, reason = "reading the limit of another process has no safe wrapper")]
 
 use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 use std::{fs, ptr, thread};
 
@@ -24,6 +26,8 @@ const TIME_BITS: u32 = 14;
 const SCOPE_BITS: u32 = 26;
 /// The bit above these, which makes the number large.
 const FLAG: u64 = 1 << (PID_BITS + TIME_BITS + SCOPE_BITS);
+/// The limit of processes that are meant to outlive a run. No namespace has its scope.
+const SPARED: u64 = u64::MAX - 1;
 /// A leftover may fork while the others are killed, so the search is repeated at most so often.
 const SEARCHES_LIMIT: usize = 100;
 const PAUSE: Duration = Duration::from_millis(2);
@@ -37,6 +41,26 @@ pub(super) fn mark_descendants() {
         // This fails only below a hard limit.
         let _ = setrlimit(Resource::Rttime, Rlimit { current: mark, ..limit });
     }
+}
+
+/// Lets all that a command starts outlive the run, also a daemon that this process adopts.
+pub fn spare_descendants(command: &mut Command) {
+    let limit = getrlimit(Resource::Rttime);
+    if limit.current.is_some_and(|current| current < FLAG) {
+        return;
+    }
+
+    let mark = move || {
+        // This fails only below a hard limit.
+        let _ = setrlimit(Resource::Rttime, Rlimit { current: Some(SPARED), ..limit });
+        Ok(())
+    };
+    // SAFETY: the closure makes one system call, and allocates nothing.
+    unsafe { command.pre_exec(mark) };
+}
+
+pub(super) fn is_spared(pid: i32) -> bool {
+    limit_of(pid) == Some(SPARED)
 }
 
 /// Kills what killed runs have left behind, as far as the caller may.
@@ -119,7 +143,7 @@ mod tests {
         let own = procfs::identity(own_pid()).unwrap();
         let earlier = Identity { start_time: own.start_time + 1, ..own };
 
-        let mut child = std::process::Command::new("true").spawn().unwrap();
+        let mut child = Command::new("true").spawn().unwrap();
         let exited = procfs::identity(child.id().cast_signed()).unwrap();
         child.wait().unwrap();
 
@@ -127,6 +151,6 @@ mod tests {
         assert!(has_lost_keeper(mark_of(earlier, scope), scope));
         assert!(has_lost_keeper(mark_of(exited, scope), scope));
         assert!(!has_lost_keeper(mark_of(exited, scope ^ 1), scope));
-        assert!([0, 200_000, u64::MAX].iter().all(|limit| !has_lost_keeper(*limit, scope)));
+        assert!([0, 200_000, SPARED, u64::MAX].iter().all(|limit| !has_lost_keeper(*limit, scope)));
     }
 }

@@ -53,7 +53,7 @@ use session::{Order, Session};
 use wire::{Answer, Request};
 
 pub use container::{Container, ContainerMount};
-pub use leftovers::end_leftovers;
+pub use leftovers::{end_leftovers, spare_descendants};
 pub use server::serve;
 pub use session::spawn_in_own_session;
 pub use supervisor::supervise;

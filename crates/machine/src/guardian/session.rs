@@ -213,6 +213,9 @@ fn orphans() -> BTreeSet<Identity> {
         if alive.contains(&pid) || sessions.contains(&identity) || Some(stat.session) == own_session {
             continue;
         }
+        if stat.state != 'Z' && super::leftovers::is_spared(pid) {
+            continue;
+        }
         found.insert(identity);
         found.extend(procfs::descendants(pid));
         if let Some(pid) = Pid::from_raw(pid) {
@@ -226,6 +229,19 @@ fn orphans() -> BTreeSet<Identity> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn daemon_of_a_spared_command_is_no_orphan() {
+        let mut command = Command::new("sleep");
+        super::super::sys::begin_session_in(command.arg("60"));
+        super::super::spare_descendants(&mut command);
+        let mut child = command.spawn().unwrap();
+        let is_orphan = orphans().iter().any(|orphan| orphan.pid == child.id().cast_signed());
+
+        child.kill().unwrap();
+        child.wait().unwrap();
+        assert!(!is_orphan);
+    }
 
     #[test]
     fn program_in_its_own_session_is_no_orphan() {

@@ -120,7 +120,9 @@ impl Environment {
     }
 
     fn values(&self, Variable { name, value }: &Variable, is_passed: bool) -> Vec<String> {
-        if self.declared_public.contains(name) || is_paths(value) {
+        // A token can look like a list of paths.
+        let is_list = is_paths(value) && (Path::new(value).exists() || !marked(name, value).contains(value));
+        if self.declared_public.contains(name) || is_list {
             return Vec::new();
         }
 
