@@ -28,8 +28,7 @@ pub(crate) struct Responses {
 #[derive(Clone)]
 struct Form {
     status: u16,
-    /// The bytes between the words of the body.
-    separators: Vec<u8>,
+    shape: Vec<u8>,
     /// `None` in a place with data.
     words: Vec<Option<Vec<u8>>>,
     /// Whole, because the first part of a secret is not recognized.
@@ -91,7 +90,7 @@ impl Responses {
     /// Adds a form, and merges those that differ only in places with data. Returns its position.
     fn insert(&mut self, new: Form) -> usize {
         self.open.clear();
-        let is_alike = |form: &mut Form| form.status == new.status && form.separators == new.separators;
+        let is_alike = |form: &mut Form| form.status == new.status && form.shape == new.shape;
         let mut alike = Vec::from_iter(self.forms.extract_if(.., is_alike));
         alike.push(new);
 
@@ -105,9 +104,7 @@ impl Responses {
         let mut at = 0;
         for form in alike {
             let is_same = |other: &Form| {
-                other.status == form.status
-                    && other.separators == form.separators
-                    && other.words == form.words
+                other.status == form.status && other.shape == form.shape && other.words == form.words
             };
             at = self.forms.iter().position(is_same).unwrap_or(self.forms.len());
             match self.forms.get_mut(at) {
@@ -157,7 +154,7 @@ impl Form {
     fn of(status: u16, body: &[u8]) -> Self {
         Self {
             status,
-            separators: separators(body).collect(),
+            shape: shape(body).collect(),
             words: words(body).map(|word| Some(word.to_vec())).collect(),
             first_body: body.to_vec(),
             count: 0,
@@ -167,13 +164,22 @@ impl Form {
 
     fn matches(&self, status: u16, body: &[u8]) -> bool {
         self.status == status
-            && separators(body).eq(self.separators.iter().copied())
+            && shape(body).eq(self.shape.iter().copied())
             && words(body).zip(&self.words).all(|(word, own)| own.as_ref().is_none_or(|own| own == word))
     }
 }
 
-fn separators(body: &[u8]) -> impl Iterator<Item = u8> {
-    body.iter().take(FORM_BYTES).copied().filter(is_separator)
+/// The bytes between the words, and then which words are plain.
+fn shape(body: &[u8]) -> impl Iterator<Item = u8> {
+    let separators = body.iter().take(FORM_BYTES).copied().filter(is_separator);
+    separators.chain(words(body).map(|word| u8::from(is_plain(word))))
+}
+
+/// Whether a word is one that a refusal has in the place of an id: `busy`, `NOT_LEADER`, `0` or `-1`.
+fn is_plain(word: &[u8]) -> bool {
+    let has = |kind: fn(&u8) -> bool| word.iter().skip(1).any(kind);
+    let is_of_one_case = !(has(u8::is_ascii_lowercase) && has(u8::is_ascii_uppercase));
+    matches!(word, b"0" | b"-1") || is_of_one_case && !word.iter().any(u8::is_ascii_digit)
 }
 
 fn words(body: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -299,12 +305,25 @@ mod tests {
         let body = |number: u8, code| {
             format!(r#"{{"code":{code},"id":"x{}","t":-{number}.5}}"#, char::from(b'a' + number))
         };
-        let bodies = Vec::from_iter((0..26).map(|number| body(number, if number == 20 { 7 } else { 0 })));
+        let bodies = Vec::from_iter((0..26).map(|number| body(number, if number == 20 { 7 } else { 1 })));
         let responses = Vec::from_iter(bodies.iter().map(|body| (200, &**body)));
         assert_eq!(shown(&recorded(&responses[..20])), [""; 0]);
 
         let lines = shown(&recorded(&responses));
         assert!(lines.len() == 2 && lines[1].ends_with(r#"at 20-20: fail = '"code":7'"#), "{lines:?}");
+    }
+
+    #[test]
+    fn plain_word_in_the_place_of_an_id_is_another_form() {
+        for refusal in ["busy", "NOT_LEADER", "-1", "0"] {
+            let ids = (1..40).map(|id| id.to_string()).chain([refusal.to_owned()]);
+            let bodies = Vec::from_iter(ids.map(|id| format!(r#"{{"result":"{id}"}}"#)));
+            let lines = shown(&recorded(&Vec::from_iter(bodies.iter().map(|body| (200, &**body)))));
+            assert!(
+                lines.len() == 2 && lines.iter().any(|line| line.contains("at 39-39: fail")),
+                "{lines:?}"
+            );
+        }
     }
 
     #[test]
