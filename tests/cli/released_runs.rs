@@ -65,8 +65,8 @@ fn assert_opens(release: &str, archive: &str, outcome: RunOutcome) -> Folder {
     let said = dir.run(0, "report stored");
     assert!(!said.contains("note:"), "{said}");
 
-    // The pages of that release offer `rerun` in place of the options.
-    let option = if release == "bfd62e4" { "shakedown rerun ." } else { "--faults" };
+    // These pages offer `rerun` in place of the options.
+    let option = if release == "bfd62e4" && archive != "commands" { "shakedown rerun ." } else { "--faults" };
     assert_has(&dir.read("stored/report.html"), &[&format!("<title>{}", outcome.name()), option]);
 
     assert_has(&dir.run(0, "logs stored"), &["n1"]);

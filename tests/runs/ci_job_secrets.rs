@@ -198,7 +198,7 @@ fn entry_that_the_page_offers_tolerates_a_hidden_symptom() {
 #[test]
 fn test_that_prints_its_environment_publishes_no_long_value_and_withholds_nothing() {
     let dir = Folder::in_memory();
-    dir.write("kv.py", &tutorial::file("kv.py"));
+    dir.write("kv.py", tutorial::file("kv.py"));
     let command = r#"command = ["python3", "kv.py", "{ip}", "{port}", "{data}"]"#;
     let test = "[workload.test]\nrun = ['sh', '-c', 'env | grep -E \"^(SHOP|CI|AUTH)_\"; exit 1']"
         .replace('\'', "'''");

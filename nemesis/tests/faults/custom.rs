@@ -127,7 +127,7 @@ async fn overlapping_faults_do_not_add_up_to_two_losses_or_to_two_existing_nodes
         scene.system().custom.as_mut().unwrap().loses_data = loses_data;
         scene.system().keeps_quorum = !loses_data;
         // The quorum alone would allow both at once.
-        scene.system().min_up = Some(1).filter(|_| !loses_data);
+        scene.system().min_up = (!loses_data).then_some(1);
 
         let both = [("custom:a", "nodes n1"), ("custom:b", "nodes n2")]
             .map(|(kind, selector)| fault(Duration::ZERO, A_WHILE, kind, selector));
