@@ -15,7 +15,8 @@ fn killed_shard_reports_its_violation_also_without_its_variables() {
     dir.run(0, &format!("campaign plan {}", Vec::from_iter(LYING.split_whitespace()).join(" ")));
 
     let mut command = dir.command("campaign run plan.jsonl --shard 1/1");
-    let shard = Running(command.env("STEP_TOKEN", "Sesame").stdout(Stdio::null()).spawn().unwrap());
+    let shard =
+        Running(command.env("STEP_TOKEN", "Sesame-of-the-step").stdout(Stdio::null()).spawn().unwrap());
     let status = |line: &str| dir.bash(0, &format!("{line} >/dev/null 2>&1; echo $?")).trim().to_owned();
 
     wait_for("a violation", || (status("$0 check shard-1/runs/*/*.partial") == "1").then_some(()));
@@ -35,7 +36,7 @@ fn killed_shard_reports_its_violation_also_without_its_variables() {
     // The logs may have the token, which this merge cannot know.
     assert_eq!(failed("", "without"), None);
 
-    let report = failed("STEP_TOKEN=Sesame", "with").unwrap();
+    let report = failed("STEP_TOKEN=Sesame-of-the-step", "with").unwrap();
     assert_has(&dir.read(&format!("with/report/{report}")), &["<body class=\"violation\">"]);
 }
 

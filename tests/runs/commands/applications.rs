@@ -186,8 +186,14 @@ fn hosts_have_their_own_hardware_addresses_and_waits_of_tcp_are_recorded() {
     }
     dir.bash(0, "$0 run app.toml --faults 'partition clients 1100ms' --time-limit 3s --extend 1m");
 
-    assert_has(&dir.read("store/latest/nodes/db1/stdout.log"), &["02420a630001"]);
-    assert_has(&dir.read("store/latest/nodes/app1/stdout.log"), &["02420a630002"]);
+    // The middle is the subnet, which depends on the routes of the machine.
+    for (node, host) in [("db1", "01"), ("app1", "02")] {
+        let log = dir.read(&format!("store/latest/nodes/{node}/stdout.log"));
+        assert!(
+            log.lines().any(|line| line.len() == 12 && line.starts_with("0242") && line.ends_with(host)),
+            "{log}"
+        );
+    }
 
     let record: serde_json::Value =
         serde_json::from_str(&std::fs::read_to_string(dir.latest().run()).unwrap()).unwrap();

@@ -65,7 +65,8 @@ fn single_server_is_at_localhost_only_in_a_network_of_the_run() {
 
 #[test]
 fn nodes_bypass_an_http_proxy() {
-    let dir = with_script(r#"./add && echo "$no_proxy" | grep "^own,${SHAKEDOWN_ADDRESSES%:*},""#, "");
+    let dir =
+        with_script(r#"./add && echo "$no_proxy" | grep -E "^own,(.*,)?${SHAKEDOWN_ADDRESSES%:*},""#, "");
     dir.bash(0, &format!("no_proxy= NO_PROXY=own $0 run counter.toml {NO_FAULTS}"));
 }
 
